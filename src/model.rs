@@ -20,6 +20,7 @@ pub use older::stored_name;
 pub use property::{DataType, PropertyType};
 pub use similar::closest;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -312,6 +313,11 @@ impl Definition {
         let mut properties = self.properties()?;
         properties.retain(PropertyType::is_reference);
         Ok(properties)
+    }
+
+    /// The names of the properties that hold cross-references.
+    pub fn reference_names(&self) -> Result<BTreeSet<String>> {
+        Ok(self.references()?.into_iter().map(|it| it.name).collect())
     }
 
     /// The modules that compute vectors: the name of each vector, empty for the unnamed one, and its module.

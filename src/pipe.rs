@@ -16,7 +16,7 @@ mod vector;
 
 pub(crate) use buffers::{Buffer, Buffers};
 pub use group::{Group, GroupBatch};
-pub use mask::{Mask, Masked};
+pub use mask::{Mask, Masked, PropertiesOf};
 pub use portion::{Portion, TimeOuts};
 pub use selection::{Selection, dimensions, is_tenant_name};
 pub use suspicion::Suspicion;

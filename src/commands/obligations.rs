@@ -9,6 +9,8 @@ mod tenants;
 
 pub(super) use tenants::{activate, deactivate};
 
+use std::collections::BTreeSet;
+
 use crate::commands::identity::{Doubt, Guard, Marks, Same, as_source, ask, is_vouched_for};
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -30,6 +32,19 @@ pub(super) fn owed_at(folder: &JobFolder, client: &Client) -> Result<Vec<Obligat
     Ok(owed)
 }
 
+/// Like [`owed_at`], without those of the other collections of a group: each collection is identified separately.
+pub(super) fn owed_in(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<Vec<Obligation>> {
+    let mut owed = owed_at(folder, client)?;
+    if folder.state()?.spec.identity.is_group() {
+        owed.retain(|owed| owed.place().is_some_and(|(_, of)| of == name.as_str()));
+    }
+    Ok(owed)
+}
+
 fn concerns_source(owed: &Obligation) -> bool {
     matches!(
         owed,
@@ -37,10 +52,15 @@ fn concerns_source(owed: &Obligation) -> bool {
     )
 }
 
-/// Undoes the temporary changes of this job, except those that may stay. Safe to repeat.
-pub(super) async fn settle(session: &Session, folder: &JobFolder, client: &Client) -> Result<()> {
+/// Undoes the temporary changes of this job in a collection, except those that may stay. Safe to repeat.
+pub(super) async fn settle(
+    session: &Session,
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<()> {
     let policy = session.first_contact();
-    let owed = owed_at(folder, client)?.into_iter();
+    let owed = owed_in(folder, client, name)?.into_iter();
     for owed in owed.filter(|owed| !owed.may_stay()) {
         let is_met = policy
             .run("undo temporary changes", || undo(client, &owed))
@@ -95,7 +115,8 @@ pub(super) async fn settle_if_same(
     guard: &Guard,
 ) -> Result<()> {
     release_blocks(session, folder, client).await?;
-    if !owed_at(folder, client)?.iter().any(is_change) {
+    let name = guard.name();
+    if !owed_in(folder, client, name)?.iter().any(is_change) {
         return Ok(());
     }
     let policy = session.first_contact();
@@ -106,10 +127,10 @@ pub(super) async fn settle_if_same(
         Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {}
         same => {
             let state = state_at(&folder.state()?, client)?;
-            return settle_by(session, (folder, &state), client, &same).await;
+            return settle_by(session, (folder, &state), (client, name), &same).await;
         }
     }
-    settle(session, folder, client).await
+    settle(session, folder, client, name).await
 }
 
 /// The state of the job as the checks of this live end need it.
@@ -149,7 +170,7 @@ pub(super) async fn settle_after<T>(
 pub(super) async fn settle_by(
     session: &Session,
     (folder, state): (&JobFolder, &State),
-    client: &Client,
+    (client, name): (&Client, &CollectionName),
     same: &Same,
 ) -> Result<()> {
     let is_home = state
@@ -157,15 +178,15 @@ pub(super) async fn settle_by(
         .as_deref()
         .is_none_or(|home| home == client.address());
     match same {
-        Same::Yes(_) => settle(session, folder, client).await,
+        Same::Yes(_) => settle(session, folder, client, name).await,
         same if is_home && is_vouched_for(session, state, client, same) => {
-            settle(session, folder, client).await
+            settle(session, folder, client, name).await
         }
         Same::No(why) if session.is_moved && is_home => {
             session.warn(&format!(
                 "{why}: temporary changes are not undone, because of --moved"
             ));
-            for owed in owed_at(folder, client)? {
+            for owed in owed_in(folder, client, name)? {
                 folder.discharge(&owed)?;
             }
             Ok(())
@@ -185,50 +206,44 @@ pub(super) async fn settle_by(
     }
 }
 
-/// Undoes all temporary changes of a cancelled job, only in the collection in which they were made.
+/// Undoes all temporary changes of a cancelled job, only in the collections in which they were made.
 pub(super) async fn put_back(
+    session: &Session,
+    job: (&JobFolder, &State),
+    client: &Client,
+) -> Result<()> {
+    put_back_except(session, job, client, &[]).await
+}
+
+/// Like [`put_back`], without some collections. One that cannot be identified does not stop the others.
+pub(super) async fn put_back_except(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     client: &Client,
+    except: &[&CollectionName],
 ) -> Result<()> {
     blocked_writes::must_end(folder)?;
     release_blocks(session, folder, client).await?;
-    let owed = owed_at(folder, client)?;
-    let Some(name) = changed_collection(&owed)? else {
-        return Ok(());
-    };
-    let marks = match is_source_of_copy(state, client) {
-        true => Marks::of_source(folder)?,
-        false => Marks::read(folder, state, &name)?,
-    };
-    let same = ask(&session.first_contact(), client, &name, &marks).await?;
-    settle_by(session, (folder, &state_at(state, client)?), client, &same).await
+    let changed = changed_collections(&owed_at(folder, client)?)?;
+    let (at_end, mut outcome) = (state_at(state, client)?, Ok(()));
+    for name in changed.iter().filter(|name| !except.contains(name)) {
+        let marks = match is_source_of_copy(state, client) {
+            true => Marks::of_source(folder, name)?,
+            false => Marks::read(folder, state, name)?,
+        };
+        let same = ask(&session.first_contact(), client, name, &marks).await?;
+        outcome = outcome.and(settle_by(session, (folder, &at_end), (client, name), &same).await);
+    }
+    outcome
 }
 
-/// True if settings must be restored in a collection that was never created or was just deleted.
-pub(super) async fn are_gone(
-    session: &Session,
-    (folder, state): (&JobFolder, &State),
-    client: &Client,
-    is_removed: bool,
-) -> Result<bool> {
-    let Some(name) = changed_collection(&owed_at(folder, client)?)? else {
-        return Ok(false);
-    };
-    let policy = session.first_contact();
-    let look = || client.collection(&name);
-    let found = policy.run("find the collection", look).await?;
-    let is_there = matches!(found, Collection::Found(_));
-    Ok(!is_there && (is_removed || !Marks::read(folder, state, &name)?.know_anything()))
-}
-
-/// The collection with temporary changes, if any.
-fn changed_collection(owed: &[Obligation]) -> Result<Option<CollectionName>> {
-    let changed = owed.iter().find(|owed| is_change(owed));
-    let place = changed.and_then(Obligation::place);
-    place
+/// The collections with temporary changes.
+pub(super) fn changed_collections(owed: &[Obligation]) -> Result<BTreeSet<CollectionName>> {
+    let changes = owed.iter().filter(|owed| is_change(owed));
+    let places = changes.filter_map(Obligation::place);
+    places
         .map(|(_, name)| CollectionName::parse(name))
-        .transpose()
+        .collect()
 }
 
 fn is_change(owed: &Obligation) -> bool {

@@ -103,7 +103,7 @@ pub struct Identity {
     pub source: String,
     /// Collection name, or absolute path of the destination folder; empty for a clear.
     pub target: String,
-    /// The collections of a job that backs up or restores several together.
+    /// The collections of a job that restores or copies several together.
     pub collections: Vec<String>,
     /// The selected tenants; empty means all.
     pub tenants: Vec<String>,
@@ -149,6 +149,16 @@ impl Identity {
             archive_hash: String::new(),
             settings: Vec::new(),
         }
+    }
+
+    /// True if the job writes several collections.
+    pub fn is_group(&self) -> bool {
+        matches!(self.kind, JobKind::Restore | JobKind::Copy) && self.collections.len() > 1
+    }
+
+    /// The names of the collections that a restore or a copy writes.
+    pub fn targets(&self) -> impl Iterator<Item = &str> {
+        self.target.split(", ")
     }
 
     /// True if both jobs have the same verb, source and target, whatever their settings. Only one such job may be

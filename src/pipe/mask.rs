@@ -24,6 +24,15 @@ pub trait Mask: Send + Sync {
     }
 }
 
+/// Shows the properties of the objects with `true` at their position in the page.
+pub struct PropertiesOf(pub Vec<bool>);
+
+impl Mask for PropertiesOf {
+    fn shows_property(&self, at: usize, _: &str) -> bool {
+        self.0.get(at) == Some(&true)
+    }
+}
+
 /// The visible part of some objects.
 pub struct Masked<M>(pub Arc<dyn Walk>, pub M);
 

@@ -15,7 +15,7 @@ fn to(target: &World, rest: &str) -> String {
     format!("col copy Article Article --target-url {url} --batch-size 20 {rest}")
 }
 
-fn empty() -> World {
+pub fn empty() -> World {
     World::over(Settings::default(), Store::new())
 }
 
@@ -226,11 +226,15 @@ fn references_lead_to_the_new_name_or_to_a_collection_at_the_target() {
     support::post(address, "/v1/batch/objects", &body);
     let before = other.store().dump("Article");
     for policy in ["skip", "newer"] {
+        request(
+            &other,
+            "DELETE",
+            &format!("/v1/objects/Article/{}", id("Article", 1)),
+            "",
+        );
         let merge = format!("--merge --force --on-conflict {policy}");
-        let ended = world.run(&to(&other, &merge));
+        let ended = world.run(&to(&other, &merge)).with(0);
         assert!(other.store().dump("Article") == before, "{ended:#?}");
-        let ended = ended.with(14);
-        assert!(ended.stderr.contains("--skip-references"), "{ended:#?}");
     }
 }
 
@@ -248,7 +252,7 @@ fn a_cancelled_copy_removes_its_target_on_request() {
 }
 
 /// Sends a request to the server of `world` as an application would.
-fn request(world: &World, method: &str, path: &str, body: &str) {
+pub fn request(world: &World, method: &str, path: &str, body: &str) {
     let address = world.sandbox.url().replace("http://", "");
     let mut stream = std::net::TcpStream::connect(&address).unwrap();
     let text = format!(

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use elysiactl::sandbox::{Fault, Rule, Settings, Store, When, sample_definition, sample_id};
+use elysiactl::sandbox::{
+    Activity, Fault, Rule, Settings, Store, When, sample_definition, sample_id,
+};
 use serde_json::{Value, json};
 use support::program::words::named;
 use support::program::{Moment, World};
@@ -218,4 +220,81 @@ fn a_damaged_archive_stops_only_the_collections_that_refer_to_it() {
             .iter()
             .all(|object| object.properties.contains("/Author/"))
     );
+}
+
+/// A restore into `Copy` that was cancelled between objects and references, and the command that merges into it.
+fn without_references() -> (World, String) {
+    let world = world();
+    let archive = world.run("col backup Article -o out").with(0).path();
+    let words = format!("col restore {} --name Copy", archive.display());
+    world.run_killed(&words, 1, ("POST", "/v1/batch/references"), Moment::Before);
+    let job = world.unfinished().unwrap();
+    world.run(&format!("jobs cancel {job}")).with(0);
+    (world, format!("{words} --merge --force"))
+}
+
+#[test]
+fn kept_objects_that_lack_their_references_are_reported_and_can_be_completed() {
+    for policy in ["skip", "newer"] {
+        let (world, merge) = without_references();
+        let before = world.store().dump("Copy");
+        let ended = world
+            .run(&format!("{merge} --on-conflict {policy}"))
+            .with(3);
+        assert!(world.store().dump("Copy") == before);
+        let (_, remedy) = ended.stderr.split_once("run `elysiactl ").unwrap();
+        world.run(remedy.split('`').next().unwrap()).with(0);
+        world.assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+fn overwriting_adds_missing_references_and_removes_others() {
+    let (world, merge) = without_references();
+    let bare = world.run("col backup Copy -o bare").with(0).path();
+    let before = world.store().dump("Copy");
+    world.run(&format!("{merge} --on-conflict fail")).with(7);
+    world.run(&merge).with(0);
+    world.assert_equal("Article", "Copy");
+    let back = format!("col restore {} --merge --force", bare.display());
+    world.run(&back).with(0);
+    assert!(world.store().dump("Copy") == before);
+}
+
+#[test]
+fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() {
+    let world = World::over(Settings::default(), Store::new());
+    let create = |name: &str, is_automatic: bool| {
+        let mut definition = sample_definition(name);
+        definition["multiTenancyConfig"] =
+            json!({"enabled": true, "autoTenantCreation": is_automatic});
+        world.store().create(&definition).unwrap();
+        world.store().add_tenant(name, "amber", Activity::Hot);
+        world.store().fill(name, 60, 4, 1);
+    };
+    create("First", true);
+    create("Second", true);
+    world.run("col backup --all -o out").with(0);
+    let words = "col restore out/*.json --name-suffix Copy --workers 1 --batch-size 10";
+    world.run_killed(words, 10, ("POST", "/v1/batch/objects"), Moment::Before);
+    let job = world.unfinished().unwrap();
+    world.run("col rm SecondCopy --force").with(0);
+    create("SecondCopy", false);
+    world.run(&format!("jobs cancel {job}")).with(8);
+    let is_automatic = |name: &str| {
+        world.store().definition(name).unwrap()["multiTenancyConfig"]["autoTenantCreation"] == true
+    };
+    assert!(is_automatic("FirstCopy") && !is_automatic("SecondCopy"));
+}
+
+#[test]
+fn cancelling_a_group_removes_no_protected_collection() {
+    let world = world();
+    world.run("col backup City Draft -o out").with(0);
+    let words = "col restore out/*.json --name City=City_SYSTEM --name Draft=Other";
+    world.run_killed(words, 1, ("POST", "/v1/batch/objects"), Moment::After);
+    let job = world.unfinished().unwrap();
+    let ended = world.run(&format!("jobs cancel {job} --remove-target --force"));
+    assert!(ended.stderr.contains("protected"), "{ended:#?}");
+    assert!(world.store().definition("City_SYSTEM").is_some());
 }

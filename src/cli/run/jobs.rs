@@ -181,7 +181,9 @@ fn refuse_if_protected(state: &State, protect: &[String]) -> Result<()> {
     let identity = &state.spec.identity;
     match (purpose(state), identity.kind) {
         (Purpose::Destroy, JobKind::Clear) => refuse_protected(&identity.source, protect),
-        (Purpose::Destroy, _) => refuse_protected(&identity.target, protect),
+        (Purpose::Destroy, _) => identity
+            .targets()
+            .try_for_each(|name| refuse_protected(name, protect)),
         _ => Ok(()),
     }
 }
@@ -281,8 +283,7 @@ async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
     let source = source_of_copy(run, &state)?;
     let connected = run.connect_to_job(&state, purpose)?;
     let connection = &connected.connection;
-    if args.remove_target {
-        let target = &state.spec.identity.target;
+    for target in state.spec.identity.targets().filter(|_| args.remove_target) {
         let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
         plan.field("server", &connection.url);
         let plan = run.screen.with_origin(&plan);

@@ -173,7 +173,7 @@ impl Earlier {
             ));
         }
         if same.is_yes() || is_vouched_for(session, state, client, &same) {
-            obligations::settle(session, &self.folder, client).await?;
+            obligations::settle(session, &self.folder, client, name).await?;
             return record_move(session, &self.folder, state, client, name, &same).await;
         }
         self.owed = owed;

@@ -67,7 +67,13 @@ async fn put_back(
     let policy = session.context().policy;
     let marks = Marks::read(folder, state, &request.collection)?;
     let same = ask(&policy, &plan.client, &request.collection, &marks).await?;
-    obligations::settle_by(session, (folder, state), &plan.client, &same).await
+    obligations::settle_by(
+        session,
+        (folder, state),
+        (&plan.client, &request.collection),
+        &same,
+    )
+    .await
 }
 
 /// What happens to the unfinished job.

@@ -187,8 +187,8 @@ impl Comparison {
     ) -> Result<Self> {
         let with_vectors = !request.skip_vectors;
         let hidden = match request.skip_references {
-            true => definition.references()?,
-            false => Vec::new(),
+            true => definition.reference_names()?,
+            false => BTreeSet::new(),
         };
         let selection = request.subset.selection(definition)?;
         let shape = Shape::renamed(definition, renames)?;
@@ -200,7 +200,7 @@ impl Comparison {
             target: End::new(target, two, tenants, (with_vectors, Shape::of(made)?))?,
             began: 0,
             rejected: BTreeSet::new(),
-            hidden: hidden.into_iter().map(|property| property.name).collect(),
+            hidden,
             copied: Versions::none(),
             shows_equal: false,
             is_filtered: !selection.filters.is_empty(),
@@ -224,9 +224,9 @@ impl Comparison {
         let (ours, theirs) = self.both(keys).await?;
         for key in keys {
             match (ours.get(key), theirs.get(key)) {
-                (Some((ours, _)), Some((theirs, _))) if ours == theirs => {}
+                (Some(ours), Some(theirs)) if ours.equals(theirs) => {}
                 (Some(_), Some(_)) => changes.count(Change::Changed),
-                (Some((_, times)), None) => changes.count(self.judge(*times)),
+                (Some(ours), None) => changes.count(self.judge(ours.times)),
                 (None, Some(_)) => changes.count(Change::Removed),
                 (None, None) => {}
             }
@@ -275,13 +275,13 @@ impl Comparison {
     async fn compare(&self, keys: &[Key], found: &mut Found) -> Result<()> {
         let (ours, theirs) = self.both(keys).await?;
         for key in keys {
-            let Some((content, times)) = ours.get(key) else {
+            let Some(content) = ours.get(key) else {
                 // It was deleted from the source in this moment.
                 found.equal.push((key.clone(), UNCERTAIN));
                 continue;
             };
-            match theirs.get(key).is_some_and(|(theirs, _)| theirs == content) {
-                true if self.shows_equal => found.equal.push((key.clone(), times.updated)),
+            match theirs.get(key).is_some_and(|theirs| theirs.equals(content)) {
+                true if self.shows_equal => found.equal.push((key.clone(), content.times.updated)),
                 true => {}
                 false => found.changed.push((key.clone(), Change::Changed)),
             }

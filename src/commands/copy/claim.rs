@@ -95,7 +95,7 @@ async fn recognise_source(
     }
     obligations::release_blocks(session, folder, client).await?;
     let policy = session.context().policy;
-    let marks = Marks::of_source(folder)?;
+    let marks = Marks::of_source(folder, name)?;
     let same = match request.inactive {
         Inactive::Activate => ask_activating(&policy, client, name, &marks, folder).await?,
         _ => ask(&policy, client, name, &marks).await?,
@@ -116,9 +116,12 @@ async fn recognise_source(
         }
     }
     if same.is_yes() || is_vouched_for(session, &at_source, client, &same) {
-        return obligations::settle(session, folder, client).await;
+        return obligations::settle(session, folder, client, name).await;
     }
-    match (&same, obligations::owed_at(folder, client)?.is_empty()) {
+    match (
+        &same,
+        obligations::owed_in(folder, client, name)?.is_empty(),
+    ) {
         (_, true) => Ok(()),
         (Same::Unknown(_), _) if is_continued => Ok(()),
         (Same::Unknown(doubt), _) => {
@@ -241,7 +244,7 @@ async fn begin(
 ) -> Result<Claimed> {
     let (seen, source) = (&looked.seen, &looked.ends.source);
     let marks = seen.marks(session, &request.collection, source).await?;
-    let marks = marks.at_source();
+    let marks = marks.at_source(&identity, &request.collection);
     let spec = Spec {
         identity,
         tuning: session.tuning.clone(),

@@ -150,7 +150,13 @@ impl Copy<'_> {
         }
         // Applications may use the target in a moment.
         self.target.guard.check().await?;
-        obligations::settle(self.session, &self.target.folder, &self.target.client).await?;
+        obligations::settle(
+            self.session,
+            &self.target.folder,
+            &self.target.client,
+            &self.target.name,
+        )
+        .await?;
         let source_time = self.source.server_time().await?.unwrap_or_default();
         let target_time = self.target.client.server_time().await?.unwrap_or_default();
         let began = Instant::now();

@@ -143,7 +143,6 @@ impl Looked {
             let look = || client.check_reads_objects(name);
             policy.run("check the permissions of the key", look).await?;
         }
-        check_keeps_references(request, definition)?;
         let own = [(&request.name, definition)];
         match bad_reference(session, target, definition, &own).await? {
             None => Ok(()),
@@ -176,22 +175,6 @@ fn wanted(request: &CopyRequest, source: &Definition, renames: &Renames) -> Resu
         wanted.definition = without_references(&wanted.definition)?;
     }
     Ok(wanted)
-}
-
-/// The pass that writes references reads the source again and does not know which objects of the target were kept.
-fn check_keeps_references(request: &CopyRequest, definition: &Definition) -> Result<()> {
-    if !request.keeps_existing() || definition.references()?.is_empty() {
-        return Ok(());
-    }
-    let message = format!(
-        "`{}` has cross-references, and a copy would also replace those of the objects that --on-conflict keeps",
-        request.name
-    );
-    Err(Error::new(Kind::Incompatible, message)
-        .with_kept("nothing was written")
-        .with_hint(
-            "back up the collection and restore it with the same --on-conflict, or pass --skip-references",
-        ))
 }
 
 fn refuse_reference(request: &CopyRequest, client: &Client, bad: &BadReference) -> Error {

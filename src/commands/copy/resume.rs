@@ -8,11 +8,9 @@ use crate::commands::identity::{as_source, check_address};
 use crate::commands::obligations;
 use crate::commands::session::cancel::{forget, must_be_asked, remove};
 use crate::commands::session::{Outcome, Session};
-use crate::commands::target::{Created, remove_created};
+use crate::commands::target::cancel_targets;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::JobId;
-use crate::journal::{JobFolder, State};
 use crate::weaviate::{Client, Connection, Role};
 
 /// Continues an unfinished copy with its recorded settings. A merge that the user has not confirmed is refused.
@@ -59,39 +57,16 @@ pub async fn cancel_copy(
         let target = Client::new(target, Role::Target)?;
         check_address(session, &as_source(&state)?, &source)?;
         check_address(session, &state, &target)?;
-        undo(
+        obligations::put_back(session, (&folder, &state), &source).await?;
+        cancel_targets(
             session,
+            &target,
             (&folder, &state),
-            (&source, &target),
-            remove_target,
+            (remove_target, "copied"),
         )
         .await?;
     }
     forget(Arc::new(folder), &state, |folder| {
         remove(session, folder, &state)
     })
-}
-
-async fn undo(
-    session: &Session,
-    job: (&JobFolder, &State),
-    (source, target): (&Client, &Client),
-    remove_target: bool,
-) -> Result<()> {
-    let (folder, state) = job;
-    obligations::put_back(session, job, source).await?;
-    let created = Created::all(folder, state)?;
-    match remove_target {
-        true => remove_created(session, target, &created, state).await?,
-        false => created.iter().for_each(|created| {
-            session.reporter.event(&Event::Note(&format!(
-                "the partly copied collection `{}` is kept",
-                created.name()
-            )));
-        }),
-    }
-    match created.is_empty() || !obligations::are_gone(session, job, target, remove_target).await? {
-        true => obligations::put_back(session, job, target).await,
-        false => Ok(()),
-    }
 }

@@ -3,30 +3,47 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::commands::target::ExistingObjects;
 use crate::commands::tenants::activation::ActivatingSource;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
-use crate::model::{Key, Times};
-use crate::pipe::{Budget, Page, Source, Vector, Visit, Walk};
+use crate::model::Key;
+use crate::pipe::{Budget, Masked, Page, PropertiesOf, Source};
 
-/// Objects with their properties, except those that the first pass could not write: they appear without any.
+/// Objects with their properties, except those that the first pass did not write: they appear without any.
 pub(super) struct WrittenObjects {
     pub source: ActivatingSource,
-    pub rejected: Arc<BTreeSet<Key>>,
+    pub rejected: BTreeSet<Key>,
+    /// Set if the first pass kept existing objects. Positions in a live source change, so the target tells which ones:
+    /// an object that lacks only its references was either written or rejected.
+    pub existing: Option<ExistingObjects>,
 }
 
 impl WrittenObjects {
-    fn show(&self, page: Page) -> Page {
-        if self.rejected.is_empty() {
-            return page;
-        }
-        Page {
-            objects: Arc::new(Filtered {
-                objects: page.objects,
-                rejected: self.rejected.clone(),
-            }),
-            ..page
-        }
+    async fn show(&self, page: Page) -> Result<Page> {
+        let lacking = match &self.existing {
+            Some(existing) => Some(
+                existing
+                    .lacking_references(&page)
+                    .await
+                    .map_err(of_target)?,
+            ),
+            None => None,
+        };
+        let is_written = |key: &Key| {
+            !self.rejected.contains(key) && lacking.as_ref().is_none_or(|keys| keys.contains(key))
+        };
+        let written = PropertiesOf(page.keys.iter().map(is_written).collect());
+        let objects = Arc::new(Masked(page.objects, written));
+        Ok(Page { objects, ..page })
+    }
+}
+
+/// A failure of the target must not make the engine skip an object of the source as unreadable.
+fn of_target(error: Error) -> Error {
+    match error.is_transient() {
+        true => Error::transient(error.message()),
+        false => error,
     }
 }
 
@@ -39,12 +56,12 @@ impl Source for WrittenObjects {
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let page = self.source.fetch(lane, cursor, budget).await?;
-        Ok(self.show(page))
+        self.show(page).await
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
         let page = self.source.again(lane, intent, keys).await?;
-        Ok(self.show(page))
+        self.show(page).await
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
@@ -58,52 +75,5 @@ impl Source for WrittenObjects {
         reason: &str,
     ) -> Result<Option<Page>> {
         self.source.skip_unreadable(lane, cursor, reason).await
-    }
-}
-
-struct Filtered {
-    objects: Arc<dyn Walk>,
-    rejected: Arc<BTreeSet<Key>>,
-}
-
-impl Walk for Filtered {
-    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
-        self.objects.walk(&mut Filter {
-            rejected: &self.rejected,
-            is_shown: false,
-            visit,
-        })
-    }
-}
-
-struct Filter<'a> {
-    rejected: &'a BTreeSet<Key>,
-    is_shown: bool,
-    visit: &'a mut dyn Visit,
-}
-
-impl Visit for Filter<'_> {
-    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.is_shown = !self.rejected.contains(key);
-        self.visit.object(key, times)
-    }
-
-    fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        match self.is_shown {
-            true => self.visit.property(name, json),
-            false => Ok(()),
-        }
-    }
-
-    fn vector(&mut self, _: Option<&str>, _: Vector<'_>) -> Result<()> {
-        Ok(())
-    }
-
-    fn end(&mut self) -> Result<()> {
-        self.visit.end()
-    }
-
-    fn needs_numbers(&self) -> bool {
-        false
     }
 }

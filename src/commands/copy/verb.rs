@@ -12,7 +12,7 @@ use crate::commands::diff::{CopiedPart, End, verify_copy};
 use crate::commands::identity::{Guard, replicas};
 use crate::commands::session::Session;
 use crate::commands::source::{Seen, list_aliases};
-use crate::commands::target::{ContentHasher, Target, refuse_conflicts};
+use crate::commands::target::{ContentHasher, ExistingObjects, Target, refuse_conflicts};
 use crate::commands::tenants::activation::{ActivatingSource, TenantsToActivate, UNCOUNTED};
 use crate::commands::verify::stage;
 use crate::commands::verify::stage::Verification;
@@ -99,18 +99,14 @@ impl Copy<'_> {
         Ok(!self.target.definition.references()?.is_empty())
     }
 
-    /// The sink that writes objects, whatever the target already has.
+    /// The sink that writes objects without their references, whatever the target already has.
     pub(super) fn object_sink(&self, facts: &CopyFacts) -> Result<CollectionSink> {
         let target = &self.target;
         let made = facts.created()?.made.definition.clone();
         let requirements = Requirements::of_live_source(&made, !self.request.revectorize)?;
-        let left_out = match self.request.skip_references {
-            true => self.source_definition.references()?,
-            false => Vec::new(),
-        };
-        let left_out = left_out.into_iter().map(|property| property.name);
+        let references = self.source_definition.reference_names()?;
         let sink = CollectionSink::new(target.client.clone(), made, target.guard.clone())?;
-        Ok(sink.requiring(requirements.without(left_out)))
+        Ok(sink.requiring(requirements.without(references)))
     }
 
     async fn object_ends(&self, job: &Job, facts: &CopyFacts) -> Result<Ends> {
@@ -135,13 +131,15 @@ impl Copy<'_> {
             true => sink,
             false => sink.beginning_with(expected.unwrap_or(u64::MAX)),
         };
-        let made = &facts.created()?.made.definition;
-        let references = self.source_definition.references()?.into_iter();
-        let references = references.map(|property| property.name).collect();
-        let shape = Shape::renamed(&self.source_definition, self.renames.clone())?;
-        let ours = ContentHasher::without(shape, references);
-        let sink = target.resolving(sink, made, (ours, !self.request.skip_vectors))?;
+        let sink = target.resolving(sink, self.existing_objects(facts)?);
         Ok(Ends::new(source, sink).expecting(expected))
+    }
+
+    fn existing_objects(&self, facts: &CopyFacts) -> Result<ExistingObjects> {
+        let shape = Shape::renamed(&self.source_definition, self.renames.clone())?;
+        let ours = ContentHasher::without(shape, self.source_definition.reference_names()?);
+        let made = &facts.created()?.made.definition;
+        ExistingObjects::of(&self.target, made, ours, !self.request.skip_vectors)
     }
 
     /// The sink that replaces the references of objects.
@@ -160,11 +158,14 @@ impl Copy<'_> {
         self.session.reporter.event(&Event::Stage { doing });
         let target = &self.target;
         let rejected = reconcile::read_rejected(&target.folder, 0)?;
+        let (plan, existing) = match self.request.keeps_existing() {
+            true => (self.seen.plan, Some(self.existing_objects(facts)?)),
+            false => (ReadPlan::PropertiesOverRest, None),
+        };
         let source = WrittenObjects {
-            source: self
-                .source(&self.copied(facts)?, ReadPlan::PropertiesOverRest)
-                .without_counts(),
-            rejected: Arc::new(rejected),
+            source: self.source(&self.copied(facts)?, plan).without_counts(),
+            rejected,
+            existing,
         };
         let sink = self.reference_sink(facts)?;
         let sink = match self.is_resumed {
@@ -199,13 +200,11 @@ impl Copy<'_> {
 
     /// With `--on-conflict fail`: refuses if an existing object differs, before anything is written.
     async fn refuse_conflicts(&self, facts: &CopyFacts) -> Result<()> {
-        let references = self.source_definition.references()?.into_iter();
         let copied = self.copied(facts)?.into_iter();
         let active = copied.filter(|tenant| !self.seen.to_activate.contains(tenant));
         let comparison = Comparison {
             // Every object is compared, whatever its time.
             began: 0,
-            hidden: references.map(|property| property.name).collect(),
             ..self.comparison(facts, &active.collect::<Vec<Tenant>>())?
         };
         let differing = comparison.count().await?.changed;

@@ -60,7 +60,7 @@ impl Guard {
         name: CollectionName,
         folder: Arc<JobFolder>,
     ) -> Result<Self> {
-        let marks = Marks::of_source(&folder)?;
+        let marks = Marks::of_source(&folder, &name)?;
         Ok(Guard::with(client, name, folder, marks))
     }
 
@@ -86,6 +86,11 @@ impl Guard {
 
     fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock()
+    }
+
+    /// The name of the collection.
+    pub fn name(&self) -> &CollectionName {
+        &self.name
     }
 
     /// What identifies the collection now.

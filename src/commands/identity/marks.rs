@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, JobKind};
+use crate::job::Identity;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::weaviate::TenantState;
@@ -49,7 +49,7 @@ pub(in crate::commands) struct Marks {
     pub definition: Option<Definition>,
     /// Set once the job is done.
     pub left: Option<Left>,
-    /// The collection of the job that these marks belong to; `None` if it has only one, or for the target of a copy.
+    /// The collection of the job that these marks belong to; `None` if it has only one.
     #[serde(skip)]
     pub of: Option<String>,
     /// Written before the last objects of a clear, the witnesses, are deleted. From then on definition and tenants
@@ -141,27 +141,31 @@ impl Marks {
         Ok(Marks { of, ..marks })
     }
 
-    /// What identifies the source of a copy. The other marks of the job are those of its target.
-    pub fn of_source(folder: &JobFolder) -> Result<Self> {
-        let marks = match folder.identity(Some(SOURCE))? {
-            Some(text) => Marks::parse(&text)?,
-            None => Marks::default(),
-        };
-        Ok(marks.at_source())
+    /// What identifies a source of a copy. The other marks of the job are those of its targets.
+    pub fn of_source(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
+        let job = folder.state()?.spec.identity;
+        let unknown = Marks::default().at_source(&job, name);
+        match folder.identity(unknown.of.as_deref())? {
+            Some(text) => Ok(Marks::parse(&text)?.at_source(&job, name)),
+            None => Ok(unknown),
+        }
     }
 
-    /// The same marks, to be saved as those of the source of a copy.
-    pub fn at_source(self) -> Self {
+    /// The same marks, to be saved as those of a source of a copy.
+    pub fn at_source(self, job: &Identity, name: &CollectionName) -> Self {
+        let of = match Marks::key(job, name) {
+            Some(name) => format!("{SOURCE}-{name}"),
+            None => SOURCE.to_owned(),
+        };
         Marks {
-            of: Some(SOURCE.to_owned()),
+            of: Some(of),
             ..self
         }
     }
 
     /// The name under which the marks of a collection are stored; `None` in a job with one collection.
     pub fn key(job: &Identity, name: &CollectionName) -> Option<String> {
-        let is_group = job.kind == JobKind::Restore && job.collections.len() > 1;
-        is_group.then(|| name.to_string())
+        job.is_group().then(|| name.to_string())
     }
 
     pub fn parse(text: &str) -> Result<Self> {

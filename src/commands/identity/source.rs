@@ -44,6 +44,15 @@ pub(in crate::commands) async fn record_source_move(
     folder.update_state(|state| note_source(state, client, reached))?;
     match same.is_yes() {
         true => Ok(()),
-        false => mark_again(session, folder, client, name, Marks::of_source(folder)?).await,
+        false => {
+            mark_again(
+                session,
+                folder,
+                client,
+                name,
+                Marks::of_source(folder, name)?,
+            )
+            .await
+        }
     }
 }

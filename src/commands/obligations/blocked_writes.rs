@@ -70,7 +70,9 @@ impl WriteBlock<'_> {
 
     /// Records a change, and before the first one tells the user how to undo it.
     fn record(&self, shards: Vec<String>, flags: Vec<(String, bool)>) -> Result<()> {
-        if !self.folder.obligations()?.iter().any(is_block) {
+        let place = Some((self.client.address(), self.name.as_str()));
+        let is_it = |owed: &Obligation| is_block(owed) && owed.place() == place;
+        if !self.folder.obligations()?.iter().any(is_it) {
             let (name, job) = (self.name, self.folder.id());
             self.session.reporter.event(&Event::Note(&format!(
                 "writes to `{name}` are blocked now; if this run is killed, `elysiactl jobs cancel {job}` allows them again"

@@ -1,11 +1,11 @@
 //! One collection of a restore: its archive and its target.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
-use crate::archive::{Archive, Contents, Selection};
+use crate::archive::{Archive, ArchiveSource, Contents, Selection};
 use crate::commands::diff::{Change, Comparison, Difference, RestoredPart};
 use crate::commands::identity::replicas;
 use crate::commands::restore::RestoreRequest;
@@ -14,10 +14,10 @@ use crate::commands::restore::precheck::contents;
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::precheck::{Precheck, Taken};
-use crate::commands::restore::references::PassSource;
+use crate::commands::restore::references::ReferenceSource;
 use crate::commands::session::Session;
 use crate::commands::target::{
-    Aliases, ConflictSink, ContentHasher, Target, Words, refuse_conflict,
+    Aliases, ConflictSink, ContentHasher, ExistingObjects, Target, Words, refuse_conflict,
 };
 use crate::commands::verify::stage;
 use crate::commands::verify::stage::Verification;
@@ -27,7 +27,9 @@ use crate::format::Shape;
 use crate::job;
 use crate::job::{Job, Lane};
 use crate::model::{CollectionName, Renames, Tenant};
-use crate::weaviate::{Collection, CollectionSink, ReferenceSink, TenantState, with_names};
+use crate::weaviate::{
+    Collection, CollectionSink, ReferenceSink, Requirements, TenantState, with_names,
+};
 
 /// One collection of a restore.
 pub(super) struct Member<'a> {
@@ -77,20 +79,14 @@ impl Member<'_> {
         self.request.skip_data || self.archive.header().contents == Contents::SchemaOnly
     }
 
-    /// The names of the properties that hold references.
-    fn references(&self) -> Result<HashSet<String>> {
-        let properties = self.target.definition.references()?.into_iter();
-        Ok(properties.map(|property| property.name).collect())
-    }
-
     /// True if references must be written after all objects.
     pub fn has_references(&self) -> Result<bool> {
-        Ok(!self.is_without_objects() && !self.references()?.is_empty())
+        Ok(!self.is_without_objects() && !self.target.definition.references()?.is_empty())
     }
 
     /// True if a property refers to a collection.
     pub fn refers_to_any(&self) -> Result<bool> {
-        Ok(!self.references()?.is_empty())
+        Ok(!self.target.definition.references()?.is_empty())
     }
 
     /// True if a property refers to the collection with this name.
@@ -101,8 +97,8 @@ impl Member<'_> {
             .any(|property| property.targets().contains(name)))
     }
 
-    /// The part of the archive that is restored, without references.
-    pub async fn source(&self, facts: &MemberFacts) -> Result<PassSource> {
+    /// The part of the archive that is restored.
+    pub async fn source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
         if self.request.merge
             && let Collection::Found(found) =
                 self.target.client.collection(&self.target.name).await?
@@ -115,15 +111,16 @@ impl Member<'_> {
             false => self.archive.source(),
         };
         self.target.confirm_grpc().await?;
-        let source = source.only(self.selection(facts)?);
-        Ok(PassSource::of_objects(source, self.references()?))
+        Ok(source.only(self.selection(facts)?))
     }
 
-    /// The sink that writes the objects.
+    /// The sink that writes the objects without their references.
     pub fn sink(&self, job: &Job, facts: &MemberFacts) -> Result<ConflictSink> {
         let target = &self.target;
         let made = &facts.made()?.definition;
         let sink = CollectionSink::new(target.client.clone(), made.clone(), target.guard.clone())?;
+        let references = target.definition.reference_names()?;
+        let sink = sink.requiring(Requirements::default().without(references));
         let has_begun = |lane: &Lane| lane.seq > 0 || lane.intent.is_some();
         let mut lanes = job.lanes.iter().filter(|lane| lane.member == self.number);
         let sink = match lanes.any(has_begun) {
@@ -134,15 +131,13 @@ impl Member<'_> {
         // The objects in the archive refer to the old names.
         let archived = with_names(&target.definition, &self.renames.reversed())?;
         let left_out = selection.left_out_properties.iter().cloned();
-        let references = made.references()?.into_iter();
+        let shape = Shape::renamed(&archived, self.renames.clone())?;
         let ours = ContentHasher {
-            shape: Shape::renamed(&archived, self.renames.clone())?,
-            hidden: left_out
-                .chain(references.map(|property| property.name))
-                .collect(),
             hidden_vectors: selection.left_out.clone(),
+            ..ContentHasher::without(shape, left_out.collect())
         };
-        target.resolving(sink, made, (ours, !selection.without_vectors))
+        let existing = ExistingObjects::of(target, made, ours, !selection.without_vectors)?;
+        Ok(target.resolving(sink, existing))
     }
 
     /// Refuses if an existing object differs, before anything is written.
@@ -169,10 +164,10 @@ impl Member<'_> {
         &self,
         job: &Job,
         facts: &MemberFacts,
-    ) -> Result<(PassSource, ReferenceSink)> {
+    ) -> Result<(ReferenceSource, ReferenceSink)> {
         let taken = facts.taken()?;
         let source = self.archive.source().only(self.selection(facts)?);
-        let source = PassSource::of_references(source, self.references()?, (job, self.number));
+        let source = ReferenceSource::new(source, job, self.number);
         let target = &self.target;
         let sink = ReferenceSink::new(
             target.client.clone(),

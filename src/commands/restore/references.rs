@@ -1,85 +1,45 @@
-//! The objects of an archive in the two passes of a restore: first without references, then only the references.
+//! The objects of an archive in the second pass of a restore, which writes references.
 //!
 //! The second pass writes references only for objects that this job has written. The receipts of the first pass have
 //! one bit per object in the order of its lanes, so both passes must use the same lanes.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::archive::ArchiveSource;
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Job, Lane, LaneId, Member, Pass, Written};
-use crate::model::{Key, Times};
-use crate::pipe::{Budget, Page, Source, Vector, Visit, Walk};
+use crate::model::Key;
+use crate::pipe::{Budget, Masked, Page, PropertiesOf, Source};
 use crate::sync::Mutex;
 
-/// The objects of an archive, filtered for one pass.
-pub(super) struct PassSource {
+/// The objects of an archive. Those that the job has not written appear without properties.
+pub(super) struct ReferenceSource {
     source: ArchiveSource,
-    /// The properties that hold references.
-    references: Arc<HashSet<String>>,
-    /// `None` in the first pass.
-    written: Option<WrittenObjects>,
+    written: WrittenObjects,
 }
 
-impl PassSource {
-    /// The objects without their references.
-    pub fn of_objects(source: ArchiveSource, references: HashSet<String>) -> Self {
-        PassSource {
-            source,
-            references: Arc::new(references),
-            written: None,
-        }
+impl ReferenceSource {
+    /// For one collection of `job`.
+    pub fn new(source: ArchiveSource, job: &Job, member: Member) -> Self {
+        let written = WrittenObjects::of(job, member);
+        ReferenceSource { source, written }
     }
 
-    /// Only the references, of those objects that `job` has written to this collection.
-    pub fn of_references(
-        source: ArchiveSource,
-        references: HashSet<String>,
-        (job, member): (&Job, Member),
-    ) -> Self {
-        PassSource {
-            written: Some(WrittenObjects::of(job, member)),
-            ..PassSource::of_objects(source, references)
-        }
-    }
-
-    fn show(&self, page: Page, shown: Shown) -> Page {
-        if self.references.is_empty() {
-            return page;
-        }
-        Page {
-            objects: Arc::new(Filtered {
-                objects: page.objects,
-                references: self.references.clone(),
-                shown,
-            }),
-            ..page
-        }
-    }
-
-    /// Hides everything that does not belong to the pass. The page starts after `cursor`.
+    /// The page starts after `cursor`.
     fn filter(&self, lane: &Lane, cursor: &Cursor, page: Page) -> Page {
-        let shown = match &self.written {
-            None => Shown::AllButReferences,
-            Some(written) => Shown::References(written.of_page(lane, cursor, &page)),
-        };
-        self.show(page, shown)
+        let written = PropertiesOf(self.written.of_page(lane, cursor, &page));
+        let objects = Arc::new(Masked(page.objects, written));
+        Page { objects, ..page }
     }
 }
 
-impl Source for PassSource {
+impl Source for ReferenceSource {
     const SIZE_UNKNOWN: bool = ArchiveSource::SIZE_UNKNOWN;
 
     fn lanes(&self) -> Vec<Bounds> {
-        match &self.written {
-            None => self.source.lanes(),
-            Some(written) => written
-                .lanes
-                .iter()
-                .map(|lane| lane.bounds.clone())
-                .collect(),
-        }
+        let lanes = self.written.lanes.iter();
+        lanes.map(|lane| lane.bounds.clone()).collect()
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
@@ -92,12 +52,9 @@ impl Source for PassSource {
         Ok(self.filter(lane, &lane.cursor, page))
     }
 
-    async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
-        match &self.written {
-            None => self.source.split_point(lane, page).await,
-            // The second pass uses the lanes of the first.
-            Some(_) => Ok(None),
-        }
+    /// The second pass uses the lanes of the first.
+    async fn split_point(&self, _: &Lane, _: &Page) -> Result<Option<Cursor>> {
+        Ok(None)
     }
 
     async fn skip_unreadable(
@@ -180,69 +137,5 @@ impl WrittenObjects {
     /// The same page may be requested again, or the next one.
     fn note(&self, lane: LaneId, asked: (Cursor, u64), next: (Cursor, u64)) {
         self.places.lock().insert(lane, vec![asked, next]);
-    }
-}
-
-/// What is visible of the objects in a page.
-enum Shown {
-    AllButReferences,
-    /// The references of the objects with `true` at their position in the page.
-    References(Vec<bool>),
-}
-
-struct Filtered {
-    objects: Arc<dyn Walk>,
-    references: Arc<HashSet<String>>,
-    shown: Shown,
-}
-
-impl Walk for Filtered {
-    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
-        self.objects.walk(&mut Filter {
-            of: self,
-            visit,
-            next: 0,
-        })
-    }
-}
-
-struct Filter<'a> {
-    of: &'a Filtered,
-    visit: &'a mut dyn Visit,
-    /// The position of the next object in the page.
-    next: usize,
-}
-
-impl Visit for Filter<'_> {
-    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.next += 1;
-        self.visit.object(key, times)
-    }
-
-    fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        let is_reference = self.of.references.contains(name);
-        let is_shown = match &self.of.shown {
-            Shown::AllButReferences => !is_reference,
-            Shown::References(written) => is_reference && written.get(self.next - 1) == Some(&true),
-        };
-        match is_shown {
-            true => self.visit.property(name, json),
-            false => Ok(()),
-        }
-    }
-
-    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        match self.of.shown {
-            Shown::AllButReferences => self.visit.vector(name, vector),
-            Shown::References(_) => Ok(()),
-        }
-    }
-
-    fn end(&mut self) -> Result<()> {
-        self.visit.end()
-    }
-
-    fn needs_numbers(&self) -> bool {
-        self.visit.needs_numbers()
     }
 }

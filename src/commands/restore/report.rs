@@ -117,7 +117,14 @@ impl Member<'_> {
     /// Why objects of this collection were rejected, or their references; one sentence for each reason.
     fn reasons(&self) -> Result<Vec<String>> {
         let reasons = rejects::by_reason(&self.target.folder, Some(self.number))?;
-        Ok(reasons.iter().map(|some| some.sentence()).collect())
+        let mut sentences: Vec<String> = reasons.iter().map(|some| some.sentence()).collect();
+        if self.request.keeps_existing() && self.request.retry.is_none() && self.has_references()? {
+            sentences.push(format!(
+                "to add missing references, run `elysiactl col restore --retry-rejects {}`",
+                self.target.folder.id()
+            ));
+        }
+        Ok(sentences)
     }
 
     /// Information for the report that does not mean a loss.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::{Archive, Reading};
 use crate::commands::backups::reading;
 use crate::commands::identity::check_address;
+use crate::commands::lookup;
 use crate::commands::restore::retry::{Retry, rejects_of, restrict, retried};
 use crate::commands::restore::{
     FORCE_SCHEMA, Looked, RestoreRequest, merge_questions, restore_group,
@@ -16,10 +17,8 @@ use crate::commands::restore::{
 use crate::commands::session::cancel::{forget, must_be_asked, remove};
 use crate::commands::session::{Outcome, Session};
 use crate::commands::subset::Subset;
-use crate::commands::target::{Created, Reshape, Wanted, remove_created};
-use crate::commands::{lookup, obligations};
+use crate::commands::target::{Reshape, Wanted, cancel_targets};
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{Identity, JobId, JobKind};
 use crate::journal::{JobFolder, Note, State};
 use crate::model::{CollectionName, Definition};
@@ -275,22 +274,13 @@ pub(in crate::commands) async fn cancel(
     if !folder.obligations()?.is_empty() {
         let client = Client::new(connection, Role::Target)?;
         check_address(session, state, &client)?;
-        let created = Created::all(&folder, state)?;
-        match remove_target {
-            true => remove_created(session, &client, &created, state).await?,
-            false => created.iter().for_each(|created| {
-                session.reporter.event(&Event::Note(&format!(
-                    "the partly restored collection `{}` is kept",
-                    created.name()
-                )));
-            }),
-        }
-        let job = (&folder, state);
-        if created.is_empty()
-            || !obligations::are_gone(session, job, &client, remove_target).await?
-        {
-            obligations::put_back(session, (&folder, state), &client).await?;
-        }
+        cancel_targets(
+            session,
+            &client,
+            (&folder, state),
+            (remove_target, "restored"),
+        )
+        .await?;
     }
     forget(Arc::new(folder), state, |folder| {
         remove(session, folder, state)

@@ -1,46 +1,32 @@
 //! Objects that the target already has: equal ones are not written again, and the user's policy decides about the others.
 //!
-//! Before a batch is written, the existing objects with its keys are read. Times and references do not count: references
-//! are written by a later pass. A batch that is repeated after a crash finds its own objects, which are equal.
+//! Before a batch is written, the existing objects with its keys are read. Times do not count. A batch that is repeated
+//! after a crash finds its own objects: they are equal, or lack the references that a later pass writes.
 
-use std::collections::{HashMap, HashSet};
+mod lookup;
+
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::commands::target::contents::{Content, ContentHasher};
+use crate::commands::target::contents::Match;
 use crate::commands::target::{Rules, Target, Words};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
-use crate::format::Shape;
-use crate::job::{
-    Bounds, ConflictPolicy, Conflicts, Cursor, Job, Lane, Member, Receipt, TenantTally,
-};
-use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant, Times};
-use crate::pipe::{Appetite, Applied, Budget, Mask, Masked, Page, Sink, Source};
-use crate::weaviate::{Client, CollectionSink, CollectionSource, ReadPlan, Wanted};
+use crate::job::{ConflictPolicy, Conflicts, Job, Lane, Member, Receipt, TenantTally};
+use crate::model::{CollectionName, Key, Tenant};
+use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Reject, Sink};
+use crate::weaviate::CollectionSink;
+pub(in crate::commands) use lookup::ExistingObjects;
+use lookup::Pair;
 
-/// The maximum size of a page of existing objects.
-const PAGE: Budget = Budget::of(2_000, 16 << 20);
-/// If the target has more objects than this in the range of a batch, compared to the batch, the objects are requested by
-/// their ids.
-const MAX_DENSITY: usize = 4;
-
-/// How existing objects are found and compared.
-pub(in crate::commands) struct Resolver {
-    pub rules: Rules,
-    pub client: Arc<Client>,
-    pub name: CollectionName,
-    /// How ids are read, and how objects are.
-    pub plans: (ReadPlan, ReadPlan),
-    /// The contents of the objects that are written.
-    pub ours: ContentHasher,
-    /// The contents of existing objects.
-    pub theirs: ContentHasher,
-}
+/// The reason for an object that an interrupted job may have left. The policy forbids completing it.
+const LACKS_REFERENCES: &str =
+    "it exists without some of its references, and --on-conflict does not allow adding them";
 
 /// The target of a job. Without a resolver, which a new collection does not need, it is an ordinary sink.
 pub(in crate::commands) struct ConflictSink {
-    pub sink: CollectionSink,
-    pub resolver: Option<Resolver>,
+    sink: CollectionSink,
+    resolver: Option<Resolver>,
 }
 
 /// A batch whose existing objects are looked up before it is written.
@@ -58,186 +44,102 @@ struct Found {
     conflicts: Conflicts,
     /// Objects that are not written.
     unsent: HashSet<Key>,
-    /// Those among them that are not the job's: their references are not written either.
+    /// Those among them whose references are not written either.
     left: Vec<Key>,
+    /// Those among them that are reported.
+    rejects: Vec<Reject>,
     /// The objects that are not written, for each tenant. A batch may hold a key twice.
     tenants: Vec<TenantTally>,
 }
 
 impl Target<'_> {
-    /// Adds the policy for existing objects to a sink. `ours` is the content of the objects that are written; the vectors
-    /// that it hides are not read either if `with_vectors` is false.
-    pub fn resolving(
-        &self,
-        sink: CollectionSink,
-        made: &Definition,
-        (ours, with_vectors): (ContentHasher, bool),
-    ) -> Result<ConflictSink> {
-        if !self.rules.merge {
-            let resolver = None;
-            return Ok(ConflictSink { sink, resolver });
-        }
-        let client = &self.client;
-        let wanted = match with_vectors {
-            true => Wanted::Everything,
-            false => Wanted::Properties,
-        };
-        let resolver = Resolver {
-            rules: self.rules,
-            client: client.clone(),
-            name: self.name.clone(),
-            plans: (
-                ReadPlan::choose(client, made, Wanted::Keys)?,
-                ReadPlan::choose(client, made, wanted)?,
-            ),
-            theirs: ContentHasher {
-                shape: Shape::of(made)?,
-                ..ours.clone()
-            },
-            ours,
-        };
-        let resolver = Some(resolver);
-        Ok(ConflictSink { sink, resolver })
+    /// Adds the policy for existing objects to a sink.
+    pub fn resolving(&self, sink: CollectionSink, existing: ExistingObjects) -> ConflictSink {
+        let rules = self.rules;
+        let resolver = rules.merge.then_some(Resolver { rules, existing });
+        ConflictSink { sink, resolver }
     }
+}
+
+/// Decides what happens to existing objects.
+struct Resolver {
+    rules: Rules,
+    existing: ExistingObjects,
+}
+
+/// What happens to an existing object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Decision {
+    /// It is equal; nothing is written.
+    Leave,
+    /// It counts as written by this job; only its references are written.
+    Adopt,
+    /// It is overwritten, for which only its references must be written.
+    Complete,
+    Overwrite,
+    Keep,
+    /// It is kept and reported.
+    Reject,
 }
 
 impl Resolver {
     async fn resolve(&self, pages: &[Page], is_repeated: bool) -> Result<Found> {
-        let mut ours: HashMap<Key, Content> = HashMap::new();
-        for page in pages {
-            ours.extend(self.ours.of(&*page.objects)?);
-        }
-        let mut keys: Vec<Key> = ours.keys().cloned().collect();
-        keys.sort();
         let mut found = Found::default();
-        for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-            for page in self.existing(of_tenant).await? {
-                let theirs = self.theirs.of(&*page.objects)?;
-                // One that cannot be read cannot be compared, so it differs.
-                let unreadable = page.unreadable.into_iter();
-                let unreadable = unreadable.map(|reject| (reject.key, ([0; 32], Times::default())));
-                for (key, content) in theirs.into_iter().chain(unreadable) {
-                    if let Some(own) = ours.get(&key) {
-                        found.add(self, key, (own, &content), is_repeated)?;
-                    }
-                }
-            }
+        for pair in self.existing.pairs(pages).await? {
+            let decision = self.decide(&pair, is_repeated)?;
+            found.add(pair.key, decision);
         }
         Ok(found)
     }
 
-    fn source(&self, key: &Key, plan: ReadPlan) -> CollectionSource {
-        let (client, name) = (self.client.clone(), self.name.clone());
-        CollectionSource::new(client, name, vec![key.tenant.clone()], plan)
-    }
-
-    /// The existing objects among these, which are sorted and of one tenant. The pages may hold others, too.
-    async fn existing(&self, keys: &[Key]) -> Result<Vec<Page>> {
-        let [first, ..] = keys else {
-            return Ok(Vec::new());
-        };
-        let objects = self.source(first, self.plans.1);
-        let most = keys.len() * MAX_DENSITY + 100;
-        let ids = self.source(first, self.plans.0);
-        let Some(listed) = pages_of(&ids, keys, most).await? else {
-            return Ok(vec![objects.these(keys).await?]);
-        };
-        let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();
-        let both: Vec<Key> = keys
-            .iter()
-            .filter(|key| there.contains(key))
-            .cloned()
-            .collect();
-        match both.len() {
-            0 => Ok(Vec::new()),
-            // A range is one request; single objects may be one request each.
-            count if there.len() <= 2 * count => Ok(pages_of(&objects, keys, usize::MAX)
-                .await?
-                .unwrap_or_default()),
-            _ => Ok(vec![objects.these(&both).await?]),
+    fn decide(&self, pair: &Pair, is_repeated: bool) -> Result<Decision> {
+        let Pair { key, ours, theirs } = pair;
+        let (found, retried_since) = (ours.compare(theirs), self.rules.retried_since);
+        let is_lacking = found == Match::LacksReferences;
+        if found == Match::Equal {
+            return Ok(Decision::Leave);
         }
-    }
-}
-
-/// All objects between the first and the last key; `None` if there are more than `most`.
-async fn pages_of(
-    source: &CollectionSource,
-    keys: &[Key],
-    most: usize,
-) -> Result<Option<Vec<Page>>> {
-    let before = |key: &Key| {
-        let id = key.id.to_u128().checked_sub(1)?;
-        Some(Key {
-            tenant: key.tenant.clone(),
-            id: ObjectId::from_u128(id),
+        // The earlier job may have written a part of a list.
+        let is_retried = retried_since.is_some() && ours.equals_without_references(theirs);
+        if is_retried || is_lacking && is_repeated {
+            return Ok(Decision::Adopt);
+        }
+        let keeps = match self.rules.on_conflict {
+            // Another program has written it since.
+            _ if retried_since.is_some_and(|since| theirs.times.updated >= since) => true,
+            ConflictPolicy::Overwrite => false,
+            ConflictPolicy::Skip => true,
+            ConflictPolicy::Newer => ours.times.updated <= theirs.times.updated,
+            ConflictPolicy::Fail => {
+                return Err(refuse_conflict(&self.existing.name, self.rules.words, key));
+            }
+        };
+        Ok(match (keeps, is_lacking) {
+            (true, true) => Decision::Reject,
+            (true, false) => Decision::Keep,
+            (false, true) => Decision::Complete,
+            (false, false) => Decision::Overwrite,
         })
-    };
-    let mut lane = Lane::alone(Bounds::Keys {
-        after: keys.first().and_then(before),
-        until: keys.last().cloned(),
-    });
-    let (mut pages, mut count) = (Vec::new(), 0);
-    loop {
-        let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
-        count += page.keys.len();
-        let is_last = page.is_last;
-        if let Cursor::After(_) = &page.end {
-            lane.cursor = page.end.clone();
-        }
-        pages.push(page);
-        match (is_last, count > most) {
-            (_, true) => return Ok(None),
-            (true, _) => return Ok(Some(pages)),
-            _ => {}
-        }
     }
 }
 
 impl Found {
-    fn add(
-        &mut self,
-        by: &Resolver,
-        key: Key,
-        (ours, theirs): (&Content, &Content),
-        is_repeated: bool,
-    ) -> Result<()> {
-        let (policy, retried_since) = (by.rules.on_conflict, by.rules.retried_since);
-        let keeps = match policy {
-            _ if ours.0 == theirs.0 => {
-                self.conflicts.equal += 1;
-                // The references are written later, and may differ although the rest is equal.
-                let is_newer = ours.1.updated > theirs.1.updated;
-                let is_ours = policy == ConflictPolicy::Overwrite
-                    || policy == ConflictPolicy::Newer && is_newer
-                    || retried_since.is_some();
-                if !is_repeated && !is_ours {
-                    self.left.push(key.clone());
-                }
-                self.unsent.insert(key);
-                return Ok(());
-            }
-            // Another program has written it since.
-            _ if retried_since.is_some_and(|since| theirs.1.updated >= since) => true,
-            ConflictPolicy::Overwrite => false,
-            ConflictPolicy::Skip => true,
-            ConflictPolicy::Newer => ours.1.updated <= theirs.1.updated,
-            ConflictPolicy::Fail => return Err(by.refusal(&key)),
-        };
-        match keeps {
-            false => self.conflicts.overwritten += 1,
-            true => {
-                self.conflicts.kept += 1;
-                self.left.push(key.clone());
-                self.unsent.insert(key);
-            }
+    fn add(&mut self, key: Key, decision: Decision) {
+        match decision {
+            Decision::Leave | Decision::Adopt => self.conflicts.equal += 1,
+            Decision::Complete | Decision::Overwrite => self.conflicts.overwritten += 1,
+            Decision::Keep => self.conflicts.kept += 1,
+            Decision::Reject => self.rejects.push(Reject {
+                key: key.clone(),
+                reason: LACKS_REFERENCES.to_owned(),
+            }),
         }
-        Ok(())
-    }
-}
-
-impl Resolver {
-    fn refusal(&self, key: &Key) -> Error {
-        refuse_conflict(&self.name, self.rules.words, key)
+        if matches!(decision, Decision::Leave | Decision::Keep) {
+            self.left.push(key.clone());
+        }
+        if decision != Decision::Overwrite {
+            self.unsent.insert(key);
+        }
     }
 }
 
@@ -385,7 +287,10 @@ impl Sink for ConflictSink {
         }
         let unsent = unsent.iter().map(|tally| tally.count).sum::<u64>() as u32;
         applied.receipt.count += unsent;
-        applied.receipt.accepted += unsent;
+        let rejected = batch.found.rejects.len() as u32;
+        applied.receipt.accepted += unsent - rejected;
+        applied.receipt.rejected += rejected;
+        applied.rejects.extend_from_slice(&batch.found.rejects);
         applied.receipt.conflicts = batch.found.conflicts;
         applied.left.clone_from(&batch.found.left);
         Ok(applied)

@@ -8,17 +8,58 @@ use crate::format::{Digester, Shape};
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit, Walk};
 
-/// The hash of an object's content, and its times.
-pub(in crate::commands) type Content = ([u8; 32], Times);
+/// The content of an object. The default differs from that of any object.
+#[derive(Default)]
+pub(in crate::commands) struct Content {
+    /// The hash of everything except `references`.
+    hash: [u8; 32],
+    /// The hash of each list of references, with the name of its property.
+    references: BTreeSet<[u8; 32]>,
+    pub times: Times,
+}
+
+/// How an existing object compares with the one to write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::commands) enum Match {
+    Equal,
+    /// Some properties with references are absent, and the rest is equal. Objects are like this between the two passes.
+    LacksReferences,
+    Different,
+}
+
+impl Content {
+    /// Compares an existing object with this one. Times do not count.
+    pub fn compare(&self, existing: &Content) -> Match {
+        if self.hash != existing.hash || !existing.references.is_subset(&self.references) {
+            return Match::Different;
+        }
+        match existing.references.len() == self.references.len() {
+            true => Match::Equal,
+            false => Match::LacksReferences,
+        }
+    }
+
+    /// True if only the times may differ.
+    pub fn equals(&self, other: &Content) -> bool {
+        self.compare(other) == Match::Equal
+    }
+
+    /// True if only the times and the references may differ.
+    pub fn equals_without_references(&self, other: &Content) -> bool {
+        self.hash == other.hash
+    }
+}
 
 /// What counts as the content of an object.
 #[derive(Clone)]
 pub(in crate::commands) struct ContentHasher {
     pub shape: Arc<Shape>,
-    /// Properties that do not count.
+    /// Properties that do not count, unless they are in `references`.
     pub hidden: BTreeSet<String>,
     /// Vectors that do not count, by name; empty for the unnamed one.
     pub hidden_vectors: BTreeSet<String>,
+    /// Properties that the second pass writes. Each is hashed separately.
+    pub references: BTreeSet<String>,
 }
 
 impl ContentHasher {
@@ -28,6 +69,7 @@ impl ContentHasher {
             shape,
             hidden,
             hidden_vectors: BTreeSet::new(),
+            references: BTreeSet::new(),
         }
     }
 
@@ -35,6 +77,7 @@ impl ContentHasher {
     pub fn of(&self, objects: &dyn Walk) -> Result<HashMap<Key, Content>> {
         let mut hasher = Hasher {
             digester: Digester::new(self.shape.clone()),
+            list_digester: Digester::new(self.shape.clone()),
             of: self,
             object: None,
             contents: HashMap::new(),
@@ -46,18 +89,39 @@ impl ContentHasher {
 
 struct Hasher<'a> {
     digester: Digester,
+    list_digester: Digester,
     of: &'a ContentHasher,
-    object: Option<(Key, Times)>,
+    object: Option<(Key, Content)>,
     contents: HashMap<Key, Content>,
+}
+
+impl Hasher<'_> {
+    fn add_references(&mut self, name: &str, json: &str) -> Result<()> {
+        let is_absent = json.trim_ascii() == "null";
+        if let Some((key, content)) = self.object.as_mut().filter(|_| !is_absent) {
+            self.list_digester.object(key, content.times)?;
+            self.list_digester.property(name, json)?;
+            self.list_digester.end()?;
+            content.references.insert(self.list_digester.last());
+        }
+        Ok(())
+    }
 }
 
 impl Visit for Hasher<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.object = Some((key.clone(), times));
+        let content = Content {
+            times,
+            ..Content::default()
+        };
+        self.object = Some((key.clone(), content));
         self.digester.object(key, times)
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        if self.of.references.contains(name) {
+            return self.add_references(name, json);
+        }
         match self.of.hidden.contains(name) {
             true => Ok(()),
             false => self.digester.property(name, json),
@@ -74,9 +138,9 @@ impl Visit for Hasher<'_> {
     fn end(&mut self) -> Result<()> {
         self.digester.end()?;
         let hash = self.digester.last();
-        let object = self.object.take();
-        self.contents
-            .extend(object.map(|(key, times)| (key, (hash, times))));
+        if let Some((key, content)) = self.object.take() {
+            self.contents.insert(key, Content { hash, ..content });
+        }
         Ok(())
     }
 }

@@ -122,8 +122,38 @@ impl Created {
     }
 }
 
-/// `jobs cancel --remove-target`: removes the collections only if the job is proven to have created each of them.
-pub(in crate::commands) async fn remove_created(
+/// `jobs cancel`: restores the settings of the targets. Those that the job created are removed on request. `written`
+/// tells what the job did, such as "copied".
+pub(in crate::commands) async fn cancel_targets(
+    session: &Session,
+    client: &Client,
+    (folder, state): (&JobFolder, &State),
+    (remove, written): (bool, &str),
+) -> Result<()> {
+    let all = Created::all(folder, state)?;
+    match remove {
+        true => remove_created(session, client, &all, state).await?,
+        false => all.iter().for_each(|Created { name, .. }| {
+            let note = format!("the partly {written} collection `{name}` is kept");
+            session.reporter.event(&Event::Note(&note));
+        }),
+    }
+    // A collection that was never created, or was just deleted, has no settings to restore.
+    let changed = obligations::changed_collections(&obligations::owed_at(folder, client)?)?;
+    let (policy, mut gone) = (session.first_contact(), Vec::new());
+    for Created { name, marks } in &all {
+        if changed.contains(name) && (remove || !marks.know_anything()) {
+            let found = policy.run("find the collection", || client.collection(name));
+            if !matches!(found.await?, Collection::Found(_)) {
+                gone.push(name);
+            }
+        }
+    }
+    obligations::put_back_except(session, (folder, state), client, &gone).await
+}
+
+/// Removes the collections only if the job is proven to have created each of them.
+async fn remove_created(
     session: &Session,
     client: &Client,
     all: &[Created],
@@ -167,9 +197,8 @@ pub(in crate::commands) async fn remove_all(
     for created in found {
         created.remove(session, client).await?;
     }
-    if all.is_empty() {
-        obligations::put_back(session, (folder, state), client).await?;
-    }
+    let created: Vec<&CollectionName> = all.iter().map(Created::name).collect();
+    obligations::put_back_except(session, (folder, state), client, &created).await?;
     Ok(bare)
 }
 

@@ -28,12 +28,12 @@ use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
 pub(super) use compatibility::{check_lacks, lacking, to_server};
 pub(super) use conflicts::{
-    ConflictSink, FoundConflicts, conflicts_by, fate_of_conflicts, refuse_conflict,
-    refuse_conflicts,
+    ConflictSink, ExistingObjects, FoundConflicts, conflicts_by, fate_of_conflicts,
+    refuse_conflict, refuse_conflicts,
 };
 pub(super) use contents::{Content, ContentHasher};
 pub(super) use created::{
-    Created, has_only_active_tenants, remove_all, remove_created, restart_question,
+    Created, cancel_targets, has_only_active_tenants, remove_all, restart_question,
 };
 pub(super) use creation::Made;
 pub use definition::Reshape;

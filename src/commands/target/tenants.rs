@@ -114,7 +114,7 @@ impl Target<'_> {
     ) -> Result<Aliases> {
         tenants.retain(|tenant| tenant.status == TenantStatus::Cold);
         self.client.set_tenants(&self.name, &tenants).await?;
-        obligations::settle(self.session, &self.folder, &self.client).await?;
+        obligations::settle(self.session, &self.folder, &self.client, &self.name).await?;
         let mut left = Aliases::default();
         if server < ALIASES_SINCE {
             left.unknown = aliases.to_vec();

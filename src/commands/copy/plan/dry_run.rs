@@ -122,10 +122,5 @@ async fn count_conflicts(
         (&ends.target, found),
         (&active, looked.renames.clone()),
     )?;
-    let references = source.references()?.into_iter();
-    let comparison = Comparison {
-        hidden: references.map(|property| property.name).collect(),
-        ..comparison
-    };
     session.stop.cuts_short(comparison.count()).await
 }
