@@ -27,6 +27,14 @@ pub fn counted_of(number: u64, total: Option<u64>, noun: &str) -> String {
     }
 }
 
+/// The first names, and their number if there are more.
+pub fn some_of(names: &[&str]) -> String {
+    match names.len() {
+        0..=10 => names.join(", "),
+        count => format!("{}, … ({count} in all)", names[..10].join(", ")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -87,12 +87,24 @@ impl Walk for Nothing {
 }
 
 /// An object that the server refused or could not return, and why.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Reject {
     /// The id and tenant of the object.
     pub key: Key,
     /// The reason as the server or the archive gives it.
     pub reason: String,
+}
+
+impl Reject {
+    /// Its line in `rejects.jsonl`. `member` is the number of its collection in the group; 0 is omitted.
+    pub fn line(&self, member: Member) -> String {
+        let (id, tenant) = (self.key.id.to_string(), self.key.tenant.name());
+        let mut line = serde_json::json!({"id": id, "tenant": tenant, "reason": self.reason});
+        if member > 0 {
+            line["member"] = member.into();
+        }
+        line.to_string()
+    }
 }
 
 /// The outcome of a batch.

@@ -236,7 +236,7 @@ pub(super) async fn find(
 }
 
 /// Refuses an alias and names the real collection.
-async fn look_for(
+pub(super) async fn look_for(
     session: &Session,
     client: &Client,
     name: &CollectionName,

@@ -40,7 +40,8 @@ pub use collections::{
     list_collections, show_collection,
 };
 pub use copy::{
-    BlockWrites, CopyAnswer, CopyRequest, cancel_copy, copy, copy_questions, resume_copy,
+    BlockWrites, CopyAnswer, CopyRequest, cancel_copy, copy, copy_group, copy_questions,
+    resume_copy,
 };
 pub use demo::demo;
 pub use diff::{

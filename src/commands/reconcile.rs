@@ -4,7 +4,7 @@
 //! from the archive or was added later.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -287,23 +287,31 @@ pub(super) fn read_rejected(folder: &JobFolder, of: Member) -> Result<BTreeSet<K
 
 /// The rejected keys of a collection in the text of a `rejects.jsonl`.
 pub(super) fn rejected_in(text: &str, of: Member) -> Result<BTreeSet<Key>> {
+    Ok(reasons_in(text, of)?.into_keys().collect())
+}
+
+/// Like [`rejected_in`], with the reason for each key.
+pub(super) fn reasons_in(text: &str, of: Member) -> Result<BTreeMap<Key, String>> {
     #[derive(serde::Deserialize)]
     struct Line {
         id: String,
         tenant: Option<String>,
         #[serde(default)]
         member: Member,
+        #[serde(default)]
+        reason: String,
     }
-    let mut keys = BTreeSet::new();
+    let mut keys = BTreeMap::new();
     for line in text.lines() {
         let line: Line = serde_json::from_str(line).map_err(|cause| {
             Error::new(Kind::Failed, "`rejects.jsonl` is damaged").with_cause(cause)
         })?;
         if line.member == of {
-            keys.insert(Key {
+            let key = Key {
                 tenant: Tenant::named(line.tenant.as_deref().unwrap_or("")),
                 id: ObjectId::parse(&line.id)?,
-            });
+            };
+            keys.insert(key, line.reason);
         }
     }
     Ok(keys)

@@ -6,11 +6,13 @@ use std::str::FromStr;
 
 use super::State;
 use crate::error::{Error, Kind, Result};
+use crate::job::Member;
 
 /// A named value of type `T`.
 #[derive(Debug)]
 pub struct Note<T> {
     name: &'static str,
+    member: Member,
     of: PhantomData<fn() -> T>,
 }
 
@@ -19,13 +21,26 @@ impl<T> Note<T> {
     pub const fn named(name: &'static str) -> Self {
         Note {
             name,
+            member: 0,
             of: PhantomData,
+        }
+    }
+
+    /// The same value for one collection of a group.
+    pub const fn of_member(self, member: Member) -> Self {
+        Note { member, ..self }
+    }
+
+    fn key(&self) -> String {
+        match self.member {
+            0 => self.name.to_owned(),
+            member => format!("{} {member}", self.name),
         }
     }
 
     /// True if the value was stored.
     pub fn is_in(&self, state: &State) -> bool {
-        state.extra.contains_key(self.name)
+        state.extra.contains_key(&self.key())
     }
 }
 
@@ -41,12 +56,12 @@ impl<T: FromStr + Display> Note<T> {
                 Error::new(Kind::JournalDamaged, what).with_hint("pass --restart to start over")
             })
         };
-        state.extra.get(self.name).map(parsed).transpose()
+        state.extra.get(&self.key()).map(parsed).transpose()
     }
 
     /// Stores the value and replaces the previous one.
     pub fn set(&self, state: &mut State, value: &T) {
-        state.extra.insert(self.name.to_owned(), value.to_string());
+        state.extra.insert(self.key(), value.to_string());
     }
 }
 

@@ -24,6 +24,17 @@ impl<E> Group<E> {
     }
 }
 
+impl<S, K> Group<(S, K)> {
+    /// Separates the sources from the sinks.
+    pub fn unzip(self) -> (Group<S>, Group<K>) {
+        let pairs = self.0.into_iter();
+        let (sources, sinks) = pairs
+            .map(|(of, (source, sink))| ((of, source), (of, sink)))
+            .unzip();
+        (Group(sources), Group(sinks))
+    }
+}
+
 impl<S: Source> Source for Group<S> {
     const SIZE_UNKNOWN: bool = S::SIZE_UNKNOWN;
 

@@ -15,6 +15,7 @@ mod dry_runs;
 mod exits;
 mod files;
 mod foreign;
+mod group_copies;
 mod groups;
 mod migrations;
 mod monitoring;

@@ -238,7 +238,8 @@ impl ColCommand {
         match self {
             ColCommand::Backup(args) => args.names.clone(),
             ColCommand::Clear(args) => args.names.clone(),
-            ColCommand::Copy(args) => vec![args.target.clone()],
+            ColCommand::Copy(args) if args.to.is_some() => args.ends.clone(),
+            ColCommand::Copy(args) => args.ends.last().cloned().into_iter().collect(),
             _ => Vec::new(),
         }
     }

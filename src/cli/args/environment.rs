@@ -14,7 +14,7 @@ use super::{Refusal, refusal};
 use crate::error::{Error, Kind};
 
 /// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
-const COMMAND_LINE_ONLY: [&str; 11] = [
+const COMMAND_LINE_ONLY: [&str; 12] = [
     "force",
     "restart",
     "moved",
@@ -26,6 +26,8 @@ const COMMAND_LINE_ONLY: [&str; 11] = [
     "with-new",
     "block-writes",
     "leave-blocked",
+    // It turns the target of a copy into a source.
+    "to",
 ];
 
 /// The prefixes of the variables that this program reads.

@@ -9,10 +9,10 @@ use super::super::args::collections::{
     ClearArgs, ClearMethod as MethodArg, ColCommand, CreateArgs, LsArgs, RmArgs, ShowArgs,
 };
 use super::super::config::Purpose;
-use super::super::protect::{matches_glob, refuse_protected};
+use super::super::protect::refuse_protected;
 use super::connect::Connected;
 use super::ends::{copy, diff, verify};
-use super::several::{Several, complete_archive};
+use super::several::{Choice, Several, choose, complete_archive, is_meant};
 use super::{Done, Run, pipes, restore};
 use crate::archive::Format;
 use crate::commands::{
@@ -22,8 +22,7 @@ use crate::commands::{
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::format::Codec;
-use crate::model::{CollectionName, Definition};
-use crate::weaviate::Connection;
+use crate::model::CollectionName;
 
 pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
     match command {
@@ -50,7 +49,13 @@ async fn backup(run: &Run, args: &BackupArgs) -> Result<Done> {
     let mut session = run.session(&args.tuning, &args.resume)?;
     session.resume_within = args.resume_within;
     session.tuning.part_bytes = Some(args.part_size);
-    let names = choose(&session, &connection, args).await?;
+    let choice = Choice {
+        names: &args.names,
+        all: args.all,
+        exclude: &args.exclude,
+        with_references: args.with_references,
+    };
+    let names = choose(&session, &connection, choice).await?;
     let destination = match args.is_piped() {
         true => run.outgoing(&session).await?,
         false => args.folder()?,
@@ -124,59 +129,6 @@ fn layout(args: &BackupArgs) -> Result<(Format, Codec)> {
         Compression::Lz4 => Codec::Lz4,
     };
     Ok((format, codec))
-}
-
-/// The collections that are named or match a pattern, without the excluded ones.
-async fn choose(
-    session: &Session,
-    connection: &Connection,
-    args: &BackupArgs,
-) -> Result<Vec<CollectionName>> {
-    let is_pattern = |name: &String| name.contains(['*', '?']);
-    let needs_list = args.all || args.with_references || args.names.iter().any(is_pattern);
-    let definitions = match needs_list {
-        true => commands::definitions(session, connection).await?,
-        false => Vec::new(),
-    };
-    let there = definitions.iter().map(Definition::name);
-    let there = there.collect::<Result<Vec<CollectionName>>>()?;
-    let mut names: Vec<CollectionName> = Vec::new();
-    for wanted in &args.names {
-        let matching: Vec<CollectionName> = match is_pattern(wanted) {
-            true => there
-                .iter()
-                .filter(|name| matches_glob(wanted, name.as_str()))
-                .cloned()
-                .collect(),
-            false => vec![CollectionName::parse(wanted)?],
-        };
-        if matching.is_empty() {
-            return Err(
-                Error::new(Kind::NotFound, format!("no collection matches `{wanted}`"))
-                    .with_hint("run `elysiactl col ls` for a list of collections"),
-            );
-        }
-        names.extend(matching);
-    }
-    if args.all {
-        names.extend(there);
-    }
-    if args.with_references {
-        commands::add_referenced(&mut names, &definitions)?;
-    }
-    let mut seen = std::collections::HashSet::new();
-    names.retain(|name| {
-        seen.insert(name.clone())
-            && !args
-                .exclude
-                .iter()
-                .any(|pattern| is_meant(pattern, name.as_str()))
-    });
-    if names.is_empty() {
-        return Err(Error::new(Kind::NotFound, "no collection is selected")
-            .with_hint("run `elysiactl col ls` for a list of collections"));
-    }
-    Ok(names)
 }
 
 async fn clear(run: &Run, args: &ClearArgs) -> Result<Done> {
@@ -284,12 +236,6 @@ async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
         )
         .with_hint(commands::hint_for(name, &names))),
     }
-}
-
-/// The server capitalises the first letter of a name.
-fn is_meant(pattern: &str, name: &str) -> bool {
-    let parsed = CollectionName::parse(pattern);
-    matches_glob(pattern, name) || parsed.is_ok_and(|parsed| parsed.as_str() == name)
 }
 
 async fn show(run: &Run, args: &ShowArgs) -> Result<Done> {

@@ -1,10 +1,80 @@
-//! Combines the outcomes of several collections in one run.
+//! Several collections in one run: which ones the user means, and their combined outcome.
 
 use super::super::exit::ExitCode;
 use super::{Done, Run};
-use crate::commands::Outcome;
+use crate::commands::{self, Outcome, Session};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
+use crate::model::{CollectionName, Definition, matches_glob};
+use crate::weaviate::Connection;
+
+/// The flags that select collections.
+pub(super) struct Choice<'a> {
+    /// Names and patterns.
+    pub names: &'a [String],
+    pub all: bool,
+    pub exclude: &'a [String],
+    pub with_references: bool,
+}
+
+/// The collections that are named or match a pattern, without the excluded ones.
+pub(super) async fn choose(
+    session: &Session,
+    connection: &Connection,
+    choice: Choice<'_>,
+) -> Result<Vec<CollectionName>> {
+    let is_pattern = |name: &String| name.contains(['*', '?']);
+    let needs_list = choice.all || choice.with_references || choice.names.iter().any(is_pattern);
+    let definitions = match needs_list {
+        true => commands::definitions(session, connection).await?,
+        false => Vec::new(),
+    };
+    let there = definitions.iter().map(Definition::name);
+    let there = there.collect::<Result<Vec<CollectionName>>>()?;
+    let mut names: Vec<CollectionName> = Vec::new();
+    for wanted in choice.names {
+        let matching: Vec<CollectionName> = match is_pattern(wanted) {
+            true => there
+                .iter()
+                .filter(|name| matches_glob(wanted, name.as_str()))
+                .cloned()
+                .collect(),
+            false => vec![CollectionName::parse(wanted)?],
+        };
+        if matching.is_empty() {
+            return Err(
+                Error::new(Kind::NotFound, format!("no collection matches `{wanted}`"))
+                    .with_hint("run `elysiactl col ls` for a list of collections"),
+            );
+        }
+        names.extend(matching);
+    }
+    if choice.all {
+        names.extend(there);
+    }
+    if choice.with_references {
+        commands::add_referenced(&mut names, &definitions)?;
+    }
+    let mut seen = std::collections::HashSet::new();
+    names.retain(|name| {
+        seen.insert(name.clone())
+            && !choice
+                .exclude
+                .iter()
+                .any(|pattern| is_meant(pattern, name.as_str()))
+    });
+    if names.is_empty() {
+        return Err(Error::new(Kind::NotFound, "no collection is selected")
+            .with_hint("run `elysiactl col ls` for a list of collections"));
+    }
+    Ok(names)
+}
+
+/// The server capitalises the first letter of a name.
+pub(super) fn is_meant(pattern: &str, name: &str) -> bool {
+    let parsed = CollectionName::parse(pattern);
+    matches_glob(pattern, name) || parsed.is_ok_and(|parsed| parsed.as_str() == name)
+}
 
 /// The combined outcomes.
 #[derive(Default)]

@@ -3,6 +3,7 @@
 use crate::commands::copy::CopyRequest;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::looked::Looked;
+use crate::commands::copy::request::ALIAS;
 use crate::commands::identity::{as_source, check_address};
 use crate::commands::session::notes::began;
 use crate::commands::session::{Outcome, Session, Unfinished, exit_code_of};
@@ -18,26 +19,55 @@ use crate::weaviate::Collection;
 /// The result of the finished job, if there is one. A merge is never repeated: it copies again what has changed.
 pub(super) async fn answer_again(
     session: &Session,
-    request: &CopyRequest,
     identity: &Identity,
-    looked: &Looked,
+    group: &[Looked],
 ) -> Result<Option<Outcome>> {
-    let Collection::Found(made) = &looked.there else {
-        return Ok(None);
-    };
-    if session.unfinished != Unfinished::Resume || request.merge {
+    let are_new = group
+        .iter()
+        .all(|it| !matches!(it.there, Collection::Found(_)));
+    if are_new || session.unfinished != Unfinished::Resume || identity.merge {
         return Ok(None);
     }
     let Some(state) = session.last_finished(identity)? else {
         return Ok(None);
     };
+    let mut differing = 0;
+    for (member, looked) in (0..).zip(group) {
+        let request = &looked.request;
+        let alias = ALIAS.of_member(member).of(&state)?;
+        if request.switch_alias.is_some() && request.switch_alias != alias {
+            return Err(changed(request, &state, "it did not switch this alias"));
+        }
+        differing += count_differences(session, looked, &state).await?;
+        if differing > state.tally.rejected {
+            let what = format!("they differ in {}", counted(differing, "object"));
+            return Err(changed(request, &state, &what));
+        }
+    }
+    session.reporter.event(&Event::Note(&format!(
+        "job {} already copied `{}`; nothing to do",
+        state.job, identity.source
+    )));
+    Ok(Some(Outcome {
+        exit_code: exit_code_of(&state)?,
+        tally: state.tally,
+        ..Outcome::default()
+    }))
+}
+
+/// The number of objects that differ. Refuses a target that is not as the job left it.
+async fn count_differences(session: &Session, looked: &Looked, state: &State) -> Result<u64> {
+    let request = &looked.request;
+    let Collection::Found(made) = &looked.there else {
+        return Err(changed(request, state, "the target no longer exists"));
+    };
     let ends = &looked.ends;
-    check_address(session, &state, &ends.target)?;
-    check_address(session, &as_source(&state)?, &ends.source)?;
+    check_address(session, state, &ends.target)?;
+    check_address(session, &as_source(state)?, &ends.source)?;
     let target = (&*ends.target, &request.name);
-    if let Some(why) = changes_since(session, target, &state, made.has_tenants()?).await? {
+    if let Some(why) = changes_since(session, target, state, made.has_tenants()?).await? {
         let what = format!("the target may have changed since: {why}");
-        return Err(changed(request, &state, &what));
+        return Err(changed(request, state, &what));
     }
     let is_active = |tenant: &&Tenant| !looked.seen.to_activate.contains(*tenant);
     let active = looked.seen.chosen.iter().filter(is_active);
@@ -50,23 +80,10 @@ pub(super) async fn answer_again(
         (&active, looked.renames.clone()),
     )?;
     let comparison = Comparison {
-        began: began(&state)?,
+        began: began(state)?,
         ..comparison
     };
-    let changes = comparison.count().await?;
-    if changes.total() > state.tally.rejected {
-        let what = format!("they differ in {}", counted(changes.total(), "object"));
-        return Err(changed(request, &state, &what));
-    }
-    session.reporter.event(&Event::Note(&format!(
-        "job {} already copied `{}`; nothing to do",
-        state.job, request.collection
-    )));
-    Ok(Some(Outcome {
-        exit_code: exit_code_of(&state)?,
-        tally: state.tally,
-        ..Outcome::default()
-    }))
+    Ok(comparison.count().await?.total())
 }
 
 fn changed(request: &CopyRequest, state: &State, why: &str) -> Error {

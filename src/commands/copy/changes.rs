@@ -16,11 +16,11 @@ use crate::commands::copy::CopyRequest;
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
 use crate::commands::target::{Content, ContentHasher};
-use crate::error::Result;
+use crate::error::{Reaction, Result};
 use crate::format::Shape;
 use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, Renames, Tenant, Times};
-use crate::pipe::{Page, Selection};
+use crate::pipe::{Page, Reject, Selection};
 use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted};
 use versions::UNCERTAIN;
@@ -58,14 +58,13 @@ pub(super) struct Changes {
     /// Tenants that were created in the source after the start of the copy.
     pub new_tenants: u64,
     /// Rejected objects that the source no longer has. They are missing in neither end.
-    #[serde(default)]
     pub gone: u64,
     /// Tenants that became inactive during the copy, so that they could not be compared.
-    #[serde(default)]
     pub closed_tenants: u64,
     /// Tenants that were deleted from the source and are still in the target.
-    #[serde(default)]
     pub deleted_tenants: u64,
+    /// Properties that were added to the source and that the target lacks.
+    pub new_properties: u64,
 }
 
 impl Changes {
@@ -165,7 +164,7 @@ pub(super) struct Comparison {
     pub target: End,
     /// The start of the copy by the source's clock, in Unix milliseconds.
     pub began: i64,
-    /// Objects that are known to be missing.
+    /// Objects that are known to be missing or to differ.
     pub rejected: BTreeSet<Key>,
     /// Properties that are not copied.
     pub hidden: BTreeSet<String>,
@@ -257,6 +256,26 @@ impl Comparison {
     pub async fn read_source(&self, keys: &[Key]) -> Result<Page> {
         let read = || self.source.objects.these(keys);
         self.policy.run("read changed objects", read).await
+    }
+
+    /// Those of these objects for which the source fails, with its error. Some objects can never be read.
+    pub async fn unreadable_among(&self, keys: &[Key]) -> Result<Vec<Reject>> {
+        let (mut found, mut parts) = (Vec::new(), vec![keys]);
+        while let Some(part) = parts.pop() {
+            let read = async || match self.source.objects.these(part).await {
+                Err(error) if error.reaction() == Reaction::Suspect => Ok(Some(error)),
+                read => read.map(|_| None),
+            };
+            match (self.policy.run("read rejected objects", read).await?, part) {
+                (None, _) => {}
+                (Some(error), [key]) => found.push(Reject {
+                    key: key.clone(),
+                    reason: error.message().to_owned(),
+                }),
+                (Some(_), _) => parts.extend(part.chunks(part.len().div_ceil(2).max(1))),
+            }
+        }
+        Ok(found)
     }
 
     /// With a filter, an older object may match only since it was changed.
@@ -354,7 +373,9 @@ impl Differences<'_> {
                 (Some((ours, _)), Some((theirs, _))) => ours.cmp(theirs),
             };
             match (&self.ours, &self.theirs, order) {
-                (Some((key, times)), _, Ordering::Less) if !self.of.rejected.contains(key) => {
+                (Some((key, _)), _, Ordering::Less | Ordering::Equal)
+                    if self.of.rejected.contains(key) => {}
+                (Some((key, times)), _, Ordering::Less) => {
                     found.changed.push((key.clone(), self.of.judge(*times)));
                 }
                 (_, Some((key, _)), Ordering::Greater) => {

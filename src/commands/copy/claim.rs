@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::copy::looked::{Ends, Known, Looked};
+use crate::commands::copy::request::first;
 use crate::commands::copy::{CopyRequest, request};
 use crate::commands::identity::{Continue, Marks};
 use crate::commands::identity::{
@@ -14,11 +15,12 @@ use crate::commands::obligations::definition::active;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::{Claimed, Session, Unfinished};
 use crate::commands::source::Inactive;
-use crate::commands::target::{Fate, has_only_active_tenants, remove_all};
-use crate::commands::verify::stage;
+use crate::commands::target::{
+    Fate, decode_definitions, encode_definitions, has_only_active_tenants, remove_all,
+};
 use crate::commands::{obligations, reconcile};
 use crate::error::Result;
-use crate::job::{Identity, Spec};
+use crate::job::{Identity, Job, Member, Spec};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
@@ -31,32 +33,41 @@ pub(super) struct Earlier {
 }
 
 impl Earlier {
-    pub fn known(&self) -> Result<Known> {
-        let owed = self.folder.obligations()?.into_iter();
-        let activated = owed.filter_map(|owed| match owed {
-            Obligation::WokenTenants { tenants, .. } => Some(tenants),
-            _ => None,
-        });
-        Ok(Known {
-            activated: activated.flatten().collect(),
-            definition: match self.is_continued {
-                true => self
-                    .folder
-                    .definition()?
-                    .map(Definition::parse)
-                    .transpose()?,
-                false => None,
-            },
-        })
+    /// What the job knows about each collection.
+    pub fn known(&self, requests: &[CopyRequest]) -> Result<Vec<Known>> {
+        let mut definitions = self.definitions()?.into_iter();
+        let owed = self.folder.obligations()?;
+        let known = |request: &CopyRequest| {
+            let activated = owed.iter().filter_map(|owed| match owed {
+                Obligation::WokenTenants {
+                    collection,
+                    tenants,
+                    ..
+                } if collection == request.collection.as_str() => Some(tenants),
+                _ => None,
+            });
+            Ok(Known {
+                activated: activated.flatten().cloned().collect(),
+                definition: definitions.next().map(Definition::parse).transpose()?,
+            })
+        };
+        requests.iter().map(known).collect()
+    }
+
+    fn definitions(&self) -> Result<Vec<String>> {
+        match self.folder.definition()?.filter(|_| self.is_continued) {
+            Some(text) => decode_definitions(text, &self.state.spec.identity),
+            None => Ok(Vec::new()),
+        }
     }
 }
 
 /// Looks for an unfinished job before the source is inspected: tenants that it left active are deactivated first.
 pub(super) async fn look_for_earlier(
     session: &Session,
-    request: &CopyRequest,
+    requests: &[CopyRequest],
     identity: &Identity,
-    ends: &Ends,
+    ends: &[Ends],
 ) -> Result<Option<Earlier>> {
     if session.is_dry_run {
         return Ok(None);
@@ -68,12 +79,14 @@ pub(super) async fn look_for_earlier(
         return Err(session.refuse_unfinished(&folder, &state));
     }
     let is_continued = session.unfinished == Unfinished::Resume;
-    check_address(session, &state, &ends.target)?;
-    check_address(session, &as_source(&state)?, &ends.source)?;
+    check_address(session, &state, &first(ends)?.target)?;
+    check_address(session, &as_source(&state)?, &first(ends)?.source)?;
     if is_continued {
         session.check_identity(&state, identity)?;
     }
-    recognise_source(session, request, ends, (&folder, &state), is_continued).await?;
+    for (request, ends) in (0..).zip(requests).zip(ends) {
+        recognise_source(session, request, ends, (&folder, &state), is_continued).await?;
+    }
     Ok(Some(Earlier {
         state: folder.state()?,
         folder,
@@ -84,7 +97,7 @@ pub(super) async fn look_for_earlier(
 /// Refuses another collection with the name of the source.
 async fn recognise_source(
     session: &Session,
-    request: &CopyRequest,
+    (member, request): (Member, &CopyRequest),
     ends: &Ends,
     (folder, state): (&JobFolder, &State),
     is_continued: bool,
@@ -103,7 +116,7 @@ async fn recognise_source(
     let at_source = as_source(state)?;
     if is_continued {
         let has_committed = match &same {
-            Same::Unknown(_) => folder.open_store()?.job.tally.batches > 0,
+            Same::Unknown(_) => folder.open_store()?.job.tally_of(member).batches > 0,
             _ => true,
         };
         match may_continue(session, (&at_source, client), &same, has_committed)? {
@@ -132,58 +145,78 @@ async fn recognise_source(
     }
 }
 
+/// Starts the job, continues the earlier one, or starts that over.
 pub(super) async fn claim(
     session: &Session,
-    request: &CopyRequest,
     identity: Identity,
-    looked: &Looked,
+    group: &[Looked],
     earlier: Option<Earlier>,
 ) -> Result<Claimed> {
-    let existing = looked.existing(session, request);
-    let Some(earlier) = earlier else {
-        existing.check().await?;
-        return begin(session, request, identity, looked, &[]).await;
-    };
-    let Earlier {
+    if let Some(Earlier {
         folder,
         state,
         is_continued,
-    } = earlier;
-    if !is_continued {
-        return restart(session, request, identity, looked, (folder, &state)).await;
-    }
-    let holds_nothing_of_others =
-        async |found: &Definition| holds_only_intended(session, looked, &folder, found).await;
-    let fate = existing.recognise((&folder, &state), |job| job.tally, holds_nothing_of_others);
-    match fate.await? {
-        Fate::Continues => {
-            folder.update_state(|state| {
-                request::note(request, state);
-                if request.verify {
-                    stage::WANTED.set(state);
-                }
-            })?;
-            session.resume_job(folder)
+    }) = earlier
+    {
+        if !is_continued {
+            return restart(session, identity, group, (folder, &state)).await;
         }
-        Fate::Replaced => {
-            folder.remove()?;
-            existing.check().await?;
-            begin(session, request, identity, looked, &[]).await
+        if let Fate::Continues = recognise_targets(session, group, (&folder, &state)).await? {
+            folder.update_state(|state| note_requests(group, state))?;
+            return session.resume_job(folder);
+        }
+        folder.remove()?;
+    }
+    for looked in group {
+        looked.existing(session).check().await?;
+    }
+    begin(session, identity, group, &[]).await
+}
+
+fn note_requests(group: &[Looked], state: &mut State) {
+    for (member, looked) in (0..).zip(group) {
+        request::note(&looked.request, member, state);
+    }
+}
+
+/// Refuses another collection with the name of a target.
+async fn recognise_targets(
+    session: &Session,
+    group: &[Looked],
+    (folder, state): (&JobFolder, &State),
+) -> Result<Fate> {
+    let mut fate = Fate::Continues;
+    for (member, looked) in (0..).zip(group) {
+        let tally = |job: &Job| match looked.request.merge {
+            // A merge is planned again as a whole.
+            true => job.tally,
+            false => job.tally_of(member),
+        };
+        let holds_nothing_of_others = async |found: &Definition| {
+            holds_only_intended(session, (member, looked), folder, found).await
+        };
+        let existing = looked.existing(session);
+        if let Fate::Replaced = existing
+            .recognise((folder, state), tally, holds_nothing_of_others)
+            .await?
+        {
+            fate = Fate::Replaced;
         }
     }
+    Ok(fate)
 }
 
 /// True if every object of the target belongs to a batch that the job was writing when it was interrupted.
 async fn holds_only_intended(
     session: &Session,
-    looked: &Looked,
+    (member, looked): (Member, &Looked),
     folder: &JobFolder,
     found: &Definition,
 ) -> Result<bool> {
     let (client, name) = (&looked.ends.target, found.name()?);
     let opened = folder.open_store()?;
     let mut intended = BTreeSet::new();
-    for lane in &opened.job.lanes {
+    for lane in opened.job.lanes.iter().filter(|lane| lane.member == member) {
         let batch = opened.ids.pending(lane.id)?;
         intended.extend(batch.into_iter().flat_map(|batch| batch.keys));
     }
@@ -205,28 +238,29 @@ async fn holds_only_intended(
 /// Deletes only a collection that the job is proven to have created, or that the user vouches for.
 async fn restart(
     session: &Session,
-    request: &CopyRequest,
     identity: Identity,
-    looked: &Looked,
+    group: &[Looked],
     (folder, state): (JobFolder, &State),
 ) -> Result<Claimed> {
-    let target = &looked.ends.target;
+    let target = &first(group)?.ends.target;
     let owed = obligations::owed_at(&folder, target)?;
     let bare = remove_all(session, target, (&folder, state)).await?;
     let taken_over = match bare {
         0 => {
             let policy = session.context().policy;
-            let look = || target.collection(&request.name);
-            let there = policy.run("find the collection", look).await?;
-            let mut existing = looked.existing(session, request);
-            existing.there = &there;
-            existing.check().await?;
+            for looked in group {
+                let look = || target.collection(&looked.request.name);
+                let there = policy.run("find the collection", look).await?;
+                let mut existing = looked.existing(session);
+                existing.there = &there;
+                existing.check().await?;
+            }
             &[][..]
         }
         _ => &owed,
     };
     // The old job is removed after that, so that the obligations are recorded in one of the two at any time.
-    let begun = begin(session, request, identity, looked, taken_over).await?;
+    let begun = begin(session, identity, group, taken_over).await?;
     for owed in &folder.obligations()? {
         folder.discharge(owed)?;
     }
@@ -237,37 +271,44 @@ async fn restart(
 /// Starts a new job. It may take over the obligations of an earlier job whose collection is empty.
 async fn begin(
     session: &Session,
-    request: &CopyRequest,
     identity: Identity,
-    looked: &Looked,
+    group: &[Looked],
     taken_over: &[Obligation],
 ) -> Result<Claimed> {
-    let (seen, source) = (&looked.seen, &looked.ends.source);
-    let marks = seen.marks(session, &request.collection, source).await?;
-    let marks = marks.at_source(&identity, &request.collection);
+    let Looked {
+        request,
+        ends,
+        seen,
+        ..
+    } = first(group)?;
+    let mut marks = Vec::new();
+    for looked in group {
+        let name = &looked.request.collection;
+        let found = looked.seen.marks(session, name, &ends.source).await?;
+        marks.push(found.at_source(&identity, name));
+    }
+    // The number of selected objects and of those in inactive tenants is unknown.
+    let is_known =
+        group.iter().all(|it| it.seen.to_activate.is_empty()) && !request.subset.selects_objects();
     let spec = Spec {
         identity,
         tuning: session.tuning.clone(),
     };
     let fill = |folder: &JobFolder| {
-        marks.save(folder)?;
+        marks.iter().try_for_each(|marks| marks.save(folder))?;
         for owed in taken_over {
             folder.save_obligation(owed)?;
         }
         request.subset.save(folder)?;
-        folder.save_definition(looked.wanted.definition.text())
+        folder.save_definition(&encode_definitions(
+            group.iter().map(|it| &it.wanted.definition),
+        ))
     };
     session.begin(&spec, fill, |state| {
-        if request.verify {
-            stage::WANTED.set(state);
-        }
-        // The number of selected objects and of those in inactive tenants is unknown.
-        let is_known = seen.to_activate.is_empty() && !request.subset.selects_objects();
-        state.total = Some(seen.count).filter(|_| is_known);
-        state.address = Some(looked.ends.target.address().to_owned());
-        note_source(state, source, request.source_reached.as_ref());
-        seen.note_selection(state);
-        request::note(request, state);
+        state.total = is_known.then(|| group.iter().map(|it| it.seen.count).sum());
+        state.address = Some(ends.target.address().to_owned());
+        note_source(state, &ends.source, request.source_reached.as_ref());
+        note_requests(group, state);
         if let Some(time) = seen.server_time {
             SERVER_TIME.set(state, &time);
         }

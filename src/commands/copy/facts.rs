@@ -10,6 +10,7 @@ use crate::commands::target::{Aliases, Made};
 use crate::commands::verify::stage::Verification;
 use crate::engine;
 use crate::error::Result;
+use crate::pipe::Reject;
 use crate::weaviate::TenantState;
 
 /// The stages before and after the objects are written.
@@ -57,6 +58,17 @@ impl engine::Stage for Stage {
 /// The results of the stages.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct CopyFacts {
+    /// For each collection of the group, in order.
+    pub members: Vec<MemberFacts>,
+}
+
+impl engine::Learned for CopyFacts {
+    const VERSION: u32 = 3;
+}
+
+/// The results of the stages for one collection.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct MemberFacts {
     created: Option<Created>,
     changes: Option<Changes>,
     verification: Option<Verification>,
@@ -65,10 +77,8 @@ pub(super) struct CopyFacts {
     /// False if the alias was not changed, because the copy is incomplete.
     is_switched: Option<bool>,
     cut_over: Option<CutOver>,
-}
-
-impl engine::Learned for CopyFacts {
-    const VERSION: u32 = 2;
+    /// True once the collection is handed over to the user.
+    pub is_released: bool,
 }
 
 /// The result of [`Stage::Create`].
@@ -79,16 +89,28 @@ pub(super) struct Created {
     pub tenants: Vec<TenantState>,
     /// The names of all tenants of the source at the start.
     pub known: BTreeSet<String>,
+    /// Properties of the source that the user has removed from the definition.
+    pub removed: BTreeSet<String>,
 }
 
 /// The result of [`Stage::CatchUp`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CaughtUp {
-    pub passes: u64,
+    /// The passes of the run that finished the stage.
+    pub passes: Vec<PassResult>,
+    pub tenants: FollowedTenants,
+    /// The objects that could not be copied in the end, sorted. Every earlier reject was tried again.
+    pub rejects: Vec<Reject>,
+}
+
+/// What one pass over the changes did.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct PassResult {
     pub copied: u64,
     pub deleted: u64,
-    #[serde(default)]
-    pub tenants: FollowedTenants,
+    pub milliseconds: u64,
+    /// True if the source refused writes.
+    pub writes_blocked: bool,
 }
 
 /// The tenants that the copy has created and deleted in the target because the source has changed.
@@ -135,6 +157,13 @@ pub(super) struct CutOver {
     pub target_time: i64,
 }
 
+impl CutOver {
+    /// True if the target lacked nothing of the source.
+    pub fn is_complete(&self) -> bool {
+        self.changes.are_none() && self.caught_up.rejects.is_empty()
+    }
+}
+
 /// The result of [`Stage::Settle`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Settled {
@@ -144,7 +173,7 @@ pub(super) struct Settled {
     pub unlisted: Option<String>,
 }
 
-impl CopyFacts {
+impl MemberFacts {
     pub fn create(&mut self, created: Created) {
         self.created = Some(created);
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::commands::copy::CopyRequest;
+use crate::commands::copy::request::first;
 use crate::commands::lookup;
 use crate::commands::lookup::Found;
 use crate::commands::session::Session;
@@ -28,11 +29,15 @@ pub(super) struct Ends {
 }
 
 impl Ends {
-    /// Connects to both servers and finds the source.
-    pub async fn connect(session: &Session, request: &CopyRequest) -> Result<Self> {
-        let source = Arc::new(Client::new(&request.source, Role::Source)?);
-        let target = Arc::new(Client::new(&request.target, Role::Target)?);
-        if source.address() == target.address() && request.collection == request.name {
+    /// Connects to both servers and finds each source.
+    pub async fn connect(session: &Session, requests: &[CopyRequest]) -> Result<Vec<Self>> {
+        let source = Arc::new(Client::new(&first(requests)?.source, Role::Source)?);
+        let target = Arc::new(Client::new(&first(requests)?.target, Role::Target)?);
+        let writes_source =
+            |one: &&CopyRequest| requests.iter().any(|it| it.collection == one.name);
+        if source.address() == target.address()
+            && let Some(request) = requests.iter().find(writes_source)
+        {
             return Err(Error::new(
                 Kind::Usage,
                 format!(
@@ -43,14 +48,21 @@ impl Ends {
             )
             .with_hint("choose another name for the target, or name its server"));
         }
-        let found = lookup::find_to_move(session, &source, &request.collection).await?;
+        let source_version = lookup::version_and_grpc(session, &source).await?;
+        let mut sources = Vec::new();
+        for CopyRequest { collection, .. } in requests {
+            sources.push(
+                lookup::look_for(session, &source, collection, source_version.clone()).await?,
+            );
+        }
         let version = lookup::version_and_grpc(session, &target).await?;
-        Ok(Ends {
-            source,
+        let ends = |found| Ends {
+            source: source.clone(),
             found,
-            target,
-            version,
-        })
+            target: target.clone(),
+            version: version.clone(),
+        };
+        Ok(sources.into_iter().map(ends).collect())
     }
 }
 
@@ -65,11 +77,12 @@ pub(super) struct Known {
 
 /// What is known about both ends before anything is written.
 pub(super) struct Looked {
+    pub request: CopyRequest,
     pub ends: Ends,
     pub seen: Seen,
     /// The selected part of the source.
     pub selection: Selection,
-    /// Maps the name of the source to that of the target.
+    /// Maps the names of all sources of the group to those of their targets.
     pub renames: Renames,
     /// The definition with the user's changes.
     pub wanted: Wanted,
@@ -77,22 +90,41 @@ pub(super) struct Looked {
     pub fitted: Fitted,
     /// What has the name of the target.
     pub there: Collection,
-    /// How long writes to the source will be refused, if they are blocked.
+    /// How long writes to all sources of the group will be refused, if they are blocked.
     pub blocked_for: Option<Duration>,
 }
 
 impl Looked {
-    pub async fn look(
+    /// Inspects both ends of each collection. `known` is empty without an unfinished job.
+    pub async fn all(
+        session: &Session,
+        requests: &[CopyRequest],
+        ends: Vec<Ends>,
+        known: Vec<Known>,
+    ) -> Result<Vec<Self>> {
+        let names = requests
+            .iter()
+            .map(|it| (it.collection.clone(), it.name.clone()));
+        let renames = Renames::of(names)?;
+        let (mut known, mut group) = (known.into_iter(), Vec::new());
+        for (request, ends) in requests.iter().zip(ends) {
+            let known = known.next().unwrap_or_default();
+            group.push(Looked::look(session, request, ends, known, renames.clone()).await?);
+        }
+        Ok(group)
+    }
+
+    async fn look(
         session: &Session,
         request: &CopyRequest,
         ends: Ends,
         earlier: Known,
+        renames: Renames,
     ) -> Result<Self> {
         let selection = request.subset.selection(&ends.found.definition)?;
         let activated = &earlier.activated;
         let reads = request.reads();
         let seen = Seen::look(session, &ends.source, &ends.found, reads, activated).await?;
-        let renames = Renames::of([(request.collection.clone(), request.name.clone())])?;
         let wanted = match earlier.definition {
             // The source may have changed since the target was created.
             Some(definition) => Wanted {
@@ -104,6 +136,7 @@ impl Looked {
         let policy = session.context().policy;
         let look = || ends.target.collection(&request.name);
         Ok(Looked {
+            request: request.clone(),
             there: policy.run("find the collection", look).await?,
             blocked_for: None,
             fitted: to_server(&wanted.definition, &ends.version)?,
@@ -116,7 +149,8 @@ impl Looked {
     }
 
     /// Refuses if the target's server or the keys do not allow this copy.
-    pub async fn check(&self, session: &Session, request: &CopyRequest) -> Result<()> {
+    pub async fn check(&self, session: &Session, group: &[Looked]) -> Result<()> {
+        let request = &self.request;
         let (target, definition) = (&self.ends.target, &self.fitted.definition);
         let server = (&**target, self.ends.version.as_str());
         let wishes = (request.rules(), !request.skip_vectors);
@@ -143,7 +177,10 @@ impl Looked {
             let look = || client.check_reads_objects(name);
             policy.run("check the permissions of the key", look).await?;
         }
-        let own = [(&request.name, definition)];
+        let own: Vec<_> = group
+            .iter()
+            .map(|it| (&it.request.name, &it.fitted.definition))
+            .collect();
         match bad_reference(session, target, definition, &own).await? {
             None => Ok(()),
             Some(bad) => Err(refuse_reference(request, target, &bad)),
@@ -151,7 +188,8 @@ impl Looked {
     }
 
     /// What has the name of the target.
-    pub fn existing<'a>(&'a self, session: &'a Session, request: &'a CopyRequest) -> Existing<'a> {
+    pub fn existing<'a>(&'a self, session: &'a Session) -> Existing<'a> {
+        let request = &self.request;
         let counted = self.seen.counts.iter().filter(|(_, count)| *count > 0);
         let counted = counted.map(|(tenant, _)| tenant);
         let filled = counted.chain(&self.seen.to_activate);
@@ -192,6 +230,6 @@ fn refuse_reference(request: &CopyRequest, client: &Client, bad: &BadReference) 
     )
     .with_kept("nothing was written")
     .with_hint(format!(
-        "copy `{target}` first, or pass --skip-references to leave the references out"
+        "copy `{target}` in the same command with --to and --with-references, or pass --skip-references to leave the references out"
     ))
 }

@@ -1,12 +1,12 @@
-//! `col copy`: copies a collection to another name or another server, without an archive in between.
+//! `col copy`: copies collections to other names or another server, without an archive in between.
 
 mod already_done;
-mod catch_up;
 mod changes;
 mod claim;
-mod cut_over;
 mod facts;
 mod looked;
+mod member;
+mod migration;
 mod plan;
 mod report;
 mod request;
@@ -15,29 +15,31 @@ mod source;
 mod tenants;
 mod verb;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::identity::Guard;
 use super::session::{self, Claimed, Outcome, Session};
 use super::source::{Inactive, Reads};
 use super::subset::Subset;
-use super::target::{Reshape, Rules, Target, Words};
-use crate::error::Result;
-use crate::job::{ConflictPolicy, Identity};
+use super::target::{Reshape, Rules, Target, Words, subject_of, with_complete};
+use crate::error::{Error, Result};
+use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::Reached;
 use crate::model::CollectionName;
+use crate::sync::Mutex;
 use crate::weaviate::Connection;
 use already_done::answer_again;
-use claim::{Earlier, claim, look_for_earlier};
+use claim::{claim, look_for_earlier};
 use looked::{Ends, Looked};
+use member::Member;
 use plan::plan;
 pub use plan::questions::{CopyAnswer, copy_questions};
 pub use resume::{cancel_copy, resume_copy};
 use verb::Copy;
 
-/// What `col copy` was asked for.
+/// What `col copy` was asked for, for one collection.
 #[derive(Clone, Debug)]
 pub struct CopyRequest {
     /// The server of the source.
@@ -123,70 +125,118 @@ impl CopyRequest {
 /// Copies a collection: its definition, tenants with their states, objects, references and aliases. Objects that were
 /// changed in the source in the meantime are counted.
 pub async fn copy(session: &Session, request: &CopyRequest) -> Result<Outcome> {
-    copy_as(session, request, request::identity(request)).await
+    copy_group(session, std::slice::from_ref(request)).await
 }
 
-async fn copy_as(session: &Session, request: &CopyRequest, identity: Identity) -> Result<Outcome> {
+/// Copies collections as one job: first all definitions, then all objects, then all references. The requests may differ
+/// only in their names and aliases. Their order is part of the job's identity.
+pub async fn copy_group(session: &Session, requests: &[CopyRequest]) -> Result<Outcome> {
+    copy_as(session, requests, request::identity(requests)?).await
+}
+
+async fn copy_as(
+    session: &Session,
+    requests: &[CopyRequest],
+    identity: Identity,
+) -> Result<Outcome> {
     let _claim = session.claim(&identity)?;
-    let ends = Ends::connect(session, request).await?;
-    let earlier = Box::pin(look_for_earlier(session, request, &identity, &ends)).await?;
-    let known = earlier.as_ref().map(Earlier::known).transpose()?;
-    let mut looked = Looked::look(session, request, ends, known.unwrap_or_default()).await?;
-    looked.blocked_for = plan::blocked_writes::estimate(session, request, &looked).await?;
+    let ends = Ends::connect(session, requests).await?;
+    let earlier = Box::pin(look_for_earlier(session, requests, &identity, &ends)).await?;
+    let known = earlier.as_ref().map(|it| it.known(requests)).transpose()?;
+    let mut group = Looked::all(session, requests, ends, known.unwrap_or_default()).await?;
+    plan::blocked_writes::estimate(session, &mut group).await?;
     if session.is_dry_run {
-        return Box::pin(plan::dry_run::dry_run(session, request, &identity, &looked)).await;
+        for looked in &group {
+            Box::pin(plan::dry_run::dry_run(session, &identity, looked, &group)).await?;
+        }
+        return Ok(Outcome::default());
     }
     if earlier.is_none()
-        && let Some(outcome) = Box::pin(answer_again(session, request, &identity, &looked)).await?
+        && let Some(outcome) = Box::pin(answer_again(session, &identity, &group)).await?
     {
         return Ok(outcome);
     }
-    session.show_plan(&plan(request, &looked));
-    plan::blocked_writes::check_estimate(request, &looked)?;
-    looked.check(session, request).await?;
-    if earlier.is_none() {
-        plan::questions::check_cost(request, &looked)?;
+    for looked in &group {
+        session.show_plan(&plan(looked));
+        plan::blocked_writes::check_estimate(looked)?;
+        looked.check(session, &group).await?;
+        if earlier.is_none() {
+            plan::questions::check_cost(looked)?;
+        }
     }
-    let claimed = Box::pin(claim(session, request, identity, &looked, earlier)).await?;
-    let verb = verb(session, request, looked, &claimed)?;
-    let outcome = session.run(&verb, claimed, request.name.as_str()).await;
-    verb.put_tenants_back(&outcome).await?;
-    match &outcome {
-        Ok(_) => verb.complete_report()?,
-        Err(error) if session::is_refusal(error) || session::is_forbidden(error) => {
+    let subject = subject_of(&identity.targets().collect::<Vec<&str>>());
+    let claimed = Box::pin(claim(session, identity, &group, earlier)).await?;
+    let verb = verb(session, group, &claimed)?;
+    let outcome = session.run(&verb, claimed, &subject).await;
+    for member in &verb.members {
+        member.put_tenants_back(&outcome).await?;
+    }
+    match outcome {
+        Ok(summary) => verb.complete_report().map(|()| summary.into()),
+        Err(error) => Err(give_up(verb, error).await),
+    }
+}
+
+/// After a refusal, removes what the job has created and not yet filled. If some collections are complete, the job can
+/// continue with the others, so nothing is removed.
+async fn give_up(verb: Copy<'_>, error: Error) -> Error {
+    let (session, folder) = (verb.session, verb.folder.clone());
+    let complete = verb.complete.lock().clone();
+    if !complete.is_empty() {
+        return with_complete(
+            error,
+            (&complete, verb.members.len()),
+            ("copy", folder.id()),
+        );
+    }
+    if session::is_refusal(&error) || session::is_forbidden(&error) {
+        for member in &verb.members {
             // The key may be allowed to create a collection and not to delete it: then the job keeps its obligations.
-            if let Err(failed) = verb.take_back(error).await {
+            if let Err(failed) = member.take_back(&error).await {
                 session.warn(&format!(
                     "the new collection could not be deleted: {failed}"
                 ));
             }
         }
-        Err(_) => {}
     }
-    let folder = verb.target.folder.clone();
     drop(verb);
-    match outcome {
-        Ok(summary) => Ok(summary.into()),
-        Err(error) => Err(session.forget_refused(folder, error, |folder, _| folder.remove())),
-    }
+    session.forget_refused(folder, error, |folder, _| folder.remove())
 }
 
-fn verb<'a>(
+fn verb<'a>(session: &'a Session, group: Vec<Looked>, claimed: &Claimed) -> Result<Copy<'a>> {
+    let members = (0..)
+        .zip(group)
+        .map(|(number, looked)| member(session, number, looked, claimed));
+    let state = &claimed.state;
+    Ok(Copy {
+        session,
+        members: members.collect::<Result<_>>()?,
+        folder: claimed.folder.clone(),
+        moves_together: request::switches_aliases(state) || request::block_writes(state)?.is_some(),
+        judged: OnceLock::new(),
+        complete: Mutex::default(),
+    })
+}
+
+fn member<'a>(
     session: &'a Session,
-    request: &CopyRequest,
+    number: job::Member,
     looked: Looked,
     claimed: &Claimed,
-) -> Result<Copy<'a>> {
+) -> Result<Member<'a>> {
+    let request = &looked.request;
     let (folder, state) = (&claimed.folder, &claimed.state);
     let (source, target) = (looked.ends.source, looked.ends.target);
     let source_name = request.collection.clone();
     let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
     source_guard.trust()?;
     let guard = Guard::new(target.clone(), request.name.clone(), folder.clone(), state)?;
-    Ok(Copy {
+    Ok(Member {
+        number,
         session,
         request: request.clone(),
         source,
+        source_version: looked.ends.found.version,
         source_definition: looked.ends.found.definition,
         source_guard: Arc::new(source_guard),
         seen: looked.seen,

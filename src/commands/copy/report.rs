@@ -2,56 +2,85 @@
 
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::commands::copy::changes::Changes;
-use crate::commands::copy::facts::CopyFacts;
-use crate::commands::copy::verb::Copy;
+use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::member::Member;
+use crate::commands::copy::request::{CATCH_UP, block_writes};
 use crate::commands::identity::replicas;
 use crate::commands::session::rejects;
 use crate::commands::session::rejects::SameReason;
-use crate::commands::session::report::add_to_report;
 use crate::commands::target::FoundConflicts;
-use crate::commands::verify::stage;
 use crate::count::{counted, grouped};
 use crate::error::Result;
-use crate::job::{Job, Summary, Verdict};
+use crate::job::{Job, Summary, Tally, Verdict};
 use crate::journal::Obligation;
+use crate::pipe::Reject;
 
-impl Copy<'_> {
-    pub(super) fn judge(&self, job: &Job, facts: &CopyFacts) -> Result<Summary> {
-        let (mut notes, mut verdict) = (Vec::new(), Verdict::Complete);
-        let folder = &self.target.folder;
-        let references = job.references.get(&0).copied().unwrap_or_default();
-        let gone = facts.changes()?.gone;
-        let rejected = job.tally.rejected.saturating_sub(gone);
-        if rejected > 0 {
-            notes.push(format!(
-                "rejected: {}; rejects.jsonl has the reasons",
-                counted(rejected, "object")
-            ));
-        }
-        if references.rejected > 0 {
-            notes.push(format!(
-                "references not written: those of {}; rejects.jsonl has the reasons",
-                counted(references.rejected, "object")
-            ));
-        }
-        if !notes.is_empty() {
-            let reasons = rejects::by_reason(folder, None)?;
-            notes.extend(reasons.iter().map(SameReason::sentence));
-            verdict = Verdict::Incomplete;
-        }
-        if gone > 0 {
-            notes.push(format!(
-                "not copied: {} deleted from the source in the meantime",
-                counted(gone, "object")
-            ));
-        }
+/// The result for one collection.
+pub(super) struct Judged {
+    pub summary: Summary,
+    /// The objects that are still rejected at the end.
+    pub rejects: Vec<Reject>,
+    /// Its entry in the report of the job.
+    pub report: Value,
+}
+
+impl Member<'_> {
+    pub(super) fn judge(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
+        let mut tally = job.tally_of(self.number);
+        let rejects = match facts.caught_up() {
+            Some(done) => {
+                let read = tally.accepted + tally.rejected;
+                tally.rejected = done.rejects.len() as u64;
+                tally.accepted = read.saturating_sub(tally.rejected);
+                done.rejects.clone()
+            }
+            None => {
+                let reasons = self.reject_reasons()?.into_iter();
+                reasons
+                    .map(|(key, reason)| Reject { key, reason })
+                    .collect()
+            }
+        };
+        let summary = self.summarise((job, tally), facts, &rejects)?;
+        let digests = facts
+            .verification()
+            .ok()
+            .and_then(|found| found.digests.as_ref());
+        let report = json!({
+            "source": self.request.collection.as_str(),
+            "collection": self.target.name.as_str(),
+            "exit_code": summary.verdict.exit_code(),
+            "accepted": tally.accepted,
+            "rejected": tally.rejected,
+            "passes": facts.caught_up().map(|done| &done.passes),
+            "writes_blocked_ms": facts.cut_over_done().map(|done| done.blocked_ms),
+            "alias_switched": facts.is_switched(),
+            "source_digest": digests.map(|[_, source]| source),
+            "target_digest": digests.map(|[target, _]| target),
+            "notes": summary.notes,
+        });
+        Ok(Judged {
+            summary,
+            rejects,
+            report,
+        })
+    }
+
+    fn summarise(
+        &self,
+        (job, tally): (&Job, Tally),
+        facts: &MemberFacts,
+        rejects: &[Reject],
+    ) -> Result<Summary> {
+        let (mut notes, folder) = (Vec::new(), &self.target.folder);
+        let mut verdict = judge_rejects(rejects, facts.changes()?.gone, &mut notes);
         verdict = verdict.max(judge_changes(facts.changes()?, &mut notes));
-        notes.extend(self.request.subset.sentences(job.tally.accepted));
+        notes.extend(self.request.subset.sentences(tally.accepted));
         let mut left_out = self.left_out(facts)?;
-        let found = job.tally.accepted + job.tally.rejected;
+        let found = tally.accepted + tally.rejected;
         left_out.extend(self.request.subset.missing_ids(found));
         if !left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
@@ -66,12 +95,29 @@ impl Copy<'_> {
         if self.request.skip_references {
             notes.push("cross-references were left out because of --skip-references".to_owned());
         }
-        notes.extend(FoundConflicts::of(job, 0).sentence());
+        notes.extend(FoundConflicts::of(job, self.number).sentence());
+        verdict = verdict.max(self.judge_migration(facts, &mut notes)?);
+        verdict = verdict.max(replicas::note(folder, &mut notes)?);
+        if self.is_to_be_verified()? {
+            let found = facts.verification()?;
+            notes.extend(found.findings.iter().cloned());
+            verdict = verdict.max(found.verdict);
+        }
+        Ok(Summary {
+            verdict,
+            tally,
+            notes,
+        })
+    }
+
+    /// Adds the results of `--catch-up`, `--block-writes` and `--switch-alias`.
+    fn judge_migration(&self, facts: &MemberFacts, notes: &mut Vec<String>) -> Result<Verdict> {
+        let folder = &self.target.folder;
         if let Some(done) = facts.caught_up() {
             notes.push(format!(
                 "changed in the source in the meantime: {} copied again, {} deleted",
-                counted(done.copied, "object"),
-                grouped(done.deleted)
+                counted(done.passes.iter().map(|pass| pass.copied).sum(), "object"),
+                grouped(done.passes.iter().map(|pass| pass.deleted).sum())
             ));
         }
         if let Some(done) = facts.cut_over_done().filter(|done| done.blocked_ms > 0) {
@@ -91,23 +137,20 @@ impl Copy<'_> {
                 "the alias was not changed, because the copy is incomplete; stop the writes to the source and copy again with --merge"
                     .to_owned(),
             );
-            verdict = verdict.max(Verdict::Incomplete);
+            return Ok(Verdict::Incomplete);
         }
-        verdict = verdict.max(replicas::note(folder, &mut notes)?);
-        if self.is_to_be_verified()? {
-            let found = facts.verification()?;
-            notes.extend(found.findings.iter().cloned());
-            verdict = verdict.max(found.verdict);
+        let is_late = CATCH_UP.is_in(&folder.state()?) && facts.caught_up().is_none()
+            || block_writes(&folder.state()?)?.is_some() && facts.cut_over_done().is_none()
+            || self.alias()?.is_some() && facts.is_switched().is_none();
+        if is_late {
+            notes.push("an earlier run had finished the collection, so the new flags of this run were not applied to it".to_owned());
+            return Ok(Verdict::Incomplete);
         }
-        Ok(Summary {
-            verdict,
-            tally: job.tally,
-            notes,
-        })
+        Ok(Verdict::Complete)
     }
 
     /// What was not copied although the target's server refused nothing, one sentence each.
-    fn left_out(&self, facts: &CopyFacts) -> Result<Vec<String>> {
+    fn left_out(&self, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = Vec::new();
         let offloaded = &self.seen.offloaded;
         if !offloaded.is_empty() {
@@ -124,15 +167,26 @@ impl Copy<'_> {
         left_out.extend(settled.aliases.sentences());
         Ok(left_out)
     }
+}
 
-    /// Adds the rejected objects by reason, and the result of the comparison.
-    pub(super) fn complete_report(&self) -> Result<()> {
-        let folder = &self.target.folder;
-        stage::complete_report(folder)?;
-        let reasons = rejects::by_reason(folder, None)?;
-        let reasons: Vec<_> = reasons.iter().map(SameReason::value).collect();
-        add_to_report(folder, "rejects", json!({"by_reason": reasons}))
+/// Adds the objects that were not written, or not with all references. The source no longer has `gone` of them.
+fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verdict {
+    if gone > 0 {
+        notes.push(format!(
+            "not copied: {} deleted from the source in the meantime",
+            counted(gone, "object")
+        ));
     }
+    let rejected = (rejects.len() as u64).saturating_sub(gone);
+    if rejected == 0 {
+        return Verdict::Complete;
+    }
+    notes.push(format!(
+        "rejected: {}; rejects.jsonl has the reasons",
+        counted(rejected, "object")
+    ));
+    notes.extend(rejects::grouped(rejects).iter().map(SameReason::sentence));
+    Verdict::Incomplete
 }
 
 /// Adds what applications have changed in the source in the meantime.
@@ -161,6 +215,12 @@ fn judge_changes(changes: &Changes, notes: &mut Vec<String>) -> Verdict {
             "missing in the target",
             "tenant",
             "created in the source in the meantime",
+        ),
+        (
+            changes.new_properties,
+            "missing in the target",
+            "property definition",
+            "added to the source in the meantime",
         ),
         (
             changes.uncounted,

@@ -9,8 +9,9 @@ use crate::commands::session::Session;
 use crate::commands::source::Inactive;
 use crate::commands::subset::Subset;
 use crate::commands::target::Reshape;
-use crate::error::Result;
-use crate::job::{Identity, JobKind};
+use crate::commands::verify::stage;
+use crate::error::{Error, Kind, Result};
+use crate::job::{Identity, JobKind, Member};
 use crate::journal::{Flag, Note, State};
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::Connection;
@@ -34,7 +35,14 @@ const LEAVE_BLOCKED: Flag = Flag::named("leave blocked");
 const REVECTORIZE: Flag = Flag::named("revectorize");
 
 /// What a later run of the job must match.
-pub(super) fn identity(request: &CopyRequest) -> Identity {
+pub(super) fn identity(requests: &[CopyRequest]) -> Result<Identity> {
+    let request = first(requests)?;
+    let sources: Vec<String> = requests
+        .iter()
+        .map(|it| it.collection.to_string())
+        .collect();
+    let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
+    let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
     let mut settings: Vec<(String, String)> = request.inactive.setting().into_iter().collect();
     if !request.reshape.is_empty() {
         settings.push((DEFINITION.to_owned(), hash_of(&request.reshape)));
@@ -42,18 +50,42 @@ pub(super) fn identity(request: &CopyRequest) -> Identity {
     if request.skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
-    request.subset.identify(Identity {
+    Ok(request.subset.identify(Identity {
+        collections: if sources.len() > 1 {
+            sources
+        } else {
+            Vec::new()
+        },
         settings,
         tenants: request.tenants.clone(),
         with_vectors: !request.skip_vectors,
         merge: request.merge,
         conflict: request.on_conflict,
-        ..Identity::of(
-            JobKind::Copy,
-            request.collection.as_str(),
-            request.name.as_str(),
-        )
-    })
+        ..plain
+    }))
+}
+
+/// The first collection of a group. All have the same servers and settings.
+pub(super) fn first<T>(group: &[T]) -> Result<&T> {
+    group
+        .first()
+        .ok_or_else(|| Error::new(Kind::Usage, "no collection was named"))
+}
+
+/// True if the user has changed the definitions.
+pub(super) fn is_reshaped(state: &State) -> bool {
+    state
+        .spec
+        .identity
+        .settings
+        .iter()
+        .any(|(name, _)| name == DEFINITION)
+}
+
+/// True if any run has named an alias for one of the collections.
+pub(super) fn switches_aliases(state: &State) -> bool {
+    let mut members = (0..).zip(state.spec.identity.targets());
+    members.any(|(member, _)| ALIAS.of_member(member).is_in(state))
 }
 
 fn hash_of(reshape: &Reshape) -> String {
@@ -68,7 +100,10 @@ fn hash_of(reshape: &Reshape) -> String {
 }
 
 /// Records what the identity does not hold.
-pub(super) fn note(request: &CopyRequest, state: &mut State) {
+pub(super) fn note(request: &CopyRequest, member: Member, state: &mut State) {
+    if request.verify {
+        stage::WANTED.set(state);
+    }
     if request.force_schema {
         FORCE_SCHEMA.set(state);
     }
@@ -76,7 +111,7 @@ pub(super) fn note(request: &CopyRequest, state: &mut State) {
         CATCH_UP.set(state);
     }
     if let Some(alias) = &request.switch_alias {
-        ALIAS.set(state, alias);
+        ALIAS.of_member(member).set(state, alias);
     }
     if let Some(block) = &request.block_writes {
         let limit = u64::try_from(block.at_most.as_millis()).unwrap_or(u64::MAX);
@@ -99,34 +134,39 @@ pub(super) fn block_writes(state: &State) -> Result<Option<BlockWrites>> {
     }))
 }
 
-/// The request as the job recorded it. The job itself knows its definition and whether to verify.
-pub(super) fn request(
+/// The requests as the job recorded them. The job itself knows its definition and whether to verify.
+pub(super) fn requests(
     session: &Session,
     state: &State,
     source: &Connection,
     target: &Connection,
-) -> Result<CopyRequest> {
+) -> Result<Vec<CopyRequest>> {
     let identity = &state.spec.identity;
-    Ok(CopyRequest {
-        source: source.clone(),
-        source_reached: state.source_reached.clone(),
-        collection: CollectionName::parse(&identity.source)?,
-        target: target.clone(),
-        name: CollectionName::parse(&identity.target)?,
-        tenants: identity.tenants.clone(),
-        inactive: Inactive::of(identity),
-        subset: Subset::of(session, state)?,
-        skip_vectors: !identity.with_vectors,
-        revectorize: REVECTORIZE.is_in(state),
-        skip_references: identity.settings.iter().any(|(name, _)| name == REFERENCES),
-        merge: identity.merge,
-        on_conflict: identity.conflict,
-        force_schema: FORCE_SCHEMA.is_in(state),
-        reshape: Reshape::default(),
-        verify: false,
-        catch_up: CATCH_UP.is_in(state),
-        switch_alias: ALIAS.of(state)?,
-        // The job itself knows whether and how it blocks writes.
-        block_writes: None,
-    })
+    let subset = Subset::of(session, state)?;
+    let names = identity.source.split(", ").zip(identity.targets());
+    let request = |(member, (collection, name))| {
+        Ok(CopyRequest {
+            source: source.clone(),
+            source_reached: state.source_reached.clone(),
+            collection: CollectionName::parse(collection)?,
+            target: target.clone(),
+            name: CollectionName::parse(name)?,
+            tenants: identity.tenants.clone(),
+            inactive: Inactive::of(identity),
+            subset: subset.clone(),
+            skip_vectors: !identity.with_vectors,
+            revectorize: REVECTORIZE.is_in(state),
+            skip_references: identity.settings.iter().any(|(name, _)| name == REFERENCES),
+            merge: identity.merge,
+            on_conflict: identity.conflict,
+            force_schema: FORCE_SCHEMA.is_in(state),
+            reshape: Reshape::default(),
+            verify: false,
+            catch_up: CATCH_UP.is_in(state),
+            switch_alias: ALIAS.of_member(member).of(state)?,
+            // The job itself knows whether and how it blocks writes.
+            block_writes: None,
+        })
+    };
+    (0..).zip(names).map(request).collect()
 }

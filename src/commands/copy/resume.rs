@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::copy::request::request;
+use crate::commands::copy::request::requests;
 use crate::commands::copy::{copy_as, copy_questions};
 use crate::commands::identity::{as_source, check_address};
 use crate::commands::obligations;
@@ -29,11 +29,11 @@ pub async fn resume_copy(
             format!("job {id} is done; there is nothing to resume"),
         ));
     }
-    let request = request(session, &state, source, target)?;
-    if request.merge && !copy_questions(session, &request).await?.is_empty() {
+    let requests = requests(session, &state, source, target)?;
+    if state.spec.identity.merge && !copy_questions(session, &requests).await?.is_empty() {
         return Err(must_be_asked(&state, "elysiactl col copy --merge"));
     }
-    copy_as(session, &request, state.spec.identity).await
+    copy_as(session, &requests, state.spec.identity).await
 }
 
 /// Cancels an unfinished copy: deactivates tenants of the source and restores settings of the target. The target is kept,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::commands::copy::changes::Changes;
-use crate::commands::copy::facts::{CopyFacts, FollowedTenants};
-use crate::commands::copy::verb::Copy;
+use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
+use crate::commands::copy::member::Member;
 use crate::error::Result;
 use crate::model::{Tenant, matches_glob};
 use crate::weaviate::{TenantState, TenantStatus};
@@ -31,11 +31,11 @@ impl SourceTenants {
     }
 }
 
-impl Copy<'_> {
+impl Member<'_> {
     /// Compares the tenants of both ends.
     pub(super) async fn source_tenants(
         &self,
-        facts: &CopyFacts,
+        facts: &MemberFacts,
         followed: &FollowedTenants,
     ) -> Result<SourceTenants> {
         if !self.source_definition.has_tenants()? {

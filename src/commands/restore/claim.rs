@@ -153,7 +153,7 @@ pub(super) async fn begin(
         identity: first.identity.clone(),
         tuning: session.tuning.clone(),
     };
-    let definitions = request::definitions(requests, group)?;
+    let definitions = request::definitions(requests, group);
     let parts = request::parts(requests)?;
     let copied = Copied::of(session, requests, group).await?;
     let fill = |folder: &JobFolder| {

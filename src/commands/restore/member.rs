@@ -26,7 +26,7 @@ use crate::error::Result;
 use crate::format::Shape;
 use crate::job;
 use crate::job::{Job, Lane};
-use crate::model::{CollectionName, Renames, Tenant};
+use crate::model::{Renames, Tenant};
 use crate::weaviate::{
     Collection, CollectionSink, ReferenceSink, Requirements, TenantState, with_names,
 };
@@ -87,14 +87,6 @@ impl Member<'_> {
     /// True if a property refers to a collection.
     pub fn refers_to_any(&self) -> Result<bool> {
         Ok(!self.target.definition.references()?.is_empty())
-    }
-
-    /// True if a property refers to the collection with this name.
-    pub fn refers_to(&self, name: &CollectionName) -> Result<bool> {
-        let properties = self.target.definition.references()?;
-        Ok(properties
-            .iter()
-            .any(|property| property.targets().contains(name)))
     }
 
     /// The part of the archive that is restored.

@@ -28,7 +28,7 @@ use super::session::{self, Claimed, Outcome, Session, Unfinished};
 use super::subset::Subset;
 pub use super::target::Reshape;
 use super::target::{
-    Existing, Rules, Target, Wanted, Words, check_lacks, check_modules, to_server,
+    Existing, Rules, Target, Wanted, Words, check_lacks, check_modules, subject_of, to_server,
 };
 use crate::archive::{Archive, Contents, Reading, Selection, TenantEntry};
 use crate::commands::backups::reading::ArchivesInUse;
@@ -328,12 +328,7 @@ async fn restore_claimed(
         _ => Box::pin(claim(session, requests, &group)).await?,
     };
     let names = at_work(requests, &group).map(|(_, looked)| looked.name.as_str());
-    let names: Vec<&str> = names.collect();
-    // Whoever shows it puts it in backticks.
-    let subject = match names[..] {
-        [first, _, _, .., last] => format!("{first}`, … `{last}"),
-        _ => names.join("`, `"),
-    };
+    let subject = subject_of(&names.collect::<Vec<&str>>());
     let verb = verb(session, requests, group, &claimed)?;
     let outcome = session.run(&verb, claimed, &subject).await;
     match &outcome {

@@ -17,7 +17,9 @@ use crate::commands::restore::{
 use crate::commands::session::cancel::{forget, must_be_asked, remove};
 use crate::commands::session::{Outcome, Session};
 use crate::commands::subset::Subset;
-use crate::commands::target::{Reshape, Wanted, cancel_targets};
+use crate::commands::target::{
+    Reshape, Wanted, cancel_targets, decode_definitions, encode_definitions,
+};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobId, JobKind};
 use crate::journal::{JobFolder, Note, State};
@@ -114,18 +116,9 @@ pub(super) fn parts(requests: &[RestoreRequest]) -> Result<Option<String>> {
 }
 
 /// Changed definitions, recorded because the file with them may be missing when the job is resumed by its id.
-pub(super) fn definitions(requests: &[RestoreRequest], group: &[Looked]) -> Result<Option<String>> {
-    if requests.iter().all(|request| request.reshape.is_empty()) {
-        return Ok(None);
-    }
-    let texts: Vec<&str> = group
-        .iter()
-        .map(|looked| looked.wanted.definition.text())
-        .collect();
-    match texts[..] {
-        [text] => Ok(Some(text.to_owned())),
-        _ => encode(&texts).map(Some),
-    }
+pub(super) fn definitions(requests: &[RestoreRequest], group: &[Looked]) -> Option<String> {
+    let is_reshaped = requests.iter().any(|request| !request.reshape.is_empty());
+    is_reshaped.then(|| encode_definitions(group.iter().map(|it| &it.wanted.definition)))
 }
 
 fn encode(value: &impl Serialize) -> Result<String> {
@@ -174,8 +167,7 @@ pub(super) fn requests(
     let reading = reading.unwrap_or_default();
     let mut definitions: Vec<String> = match definition.filter(|_| is_reshaped) {
         None => Vec::new(),
-        Some(text) if parts.len() == 1 => vec![text],
-        Some(texts) => decode(&texts)?,
+        Some(text) => decode_definitions(text, identity)?,
     };
     definitions.reverse();
     let mut archived = identity.collections.iter();

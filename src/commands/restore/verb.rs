@@ -6,10 +6,9 @@ use serde_json::{Value, json};
 
 use crate::commands::restore::facts::{MemberFacts, RestoreFacts, Stage};
 use crate::commands::restore::member::Member;
-use crate::commands::restore::precheck::selection::some_of;
 use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
-use crate::commands::target::FoundConflicts;
+use crate::commands::target::{FoundConflicts, dependents, with_complete};
 use crate::engine::{Ends, Verb};
 use crate::error::{Error, Result};
 use crate::event::Event;
@@ -111,24 +110,11 @@ impl<'a> Restore<'a> {
     /// Adds to an error which collections are complete and how to restore the others.
     pub fn explain(&self, error: Error) -> Error {
         let complete = self.complete.lock();
-        if complete.is_empty() {
-            return error;
-        }
-        let names: Vec<&str> = complete.iter().map(CollectionName::as_str).collect();
-        let (done, all) = (names.len(), self.members.len());
-        let resume = format!(
-            "to restore the others, correct the cause and run `elysiactl jobs resume {}`",
-            self.folder.id()
-        );
-        let hint = match error.hint() {
-            Some(hint) => format!("{hint}; {resume}"),
-            None => resume,
-        };
-        let kept = format!(
-            "{done} of {all} collections are complete: {}",
-            some_of(&names)
-        );
-        error.with_kept(kept).with_hint(hint)
+        with_complete(
+            error,
+            (&complete, self.members.len()),
+            ("restore", self.folder.id()),
+        )
     }
 
     /// Removes created collections that are still empty, after a refusal. If some collections are complete, the job can
@@ -209,21 +195,8 @@ impl Verb for Restore<'_> {
     }
 
     fn dependents(&self, member: job::Member) -> Vec<job::Member> {
-        let mut gone = vec![member];
-        let mut at = 0;
-        while let Some(next) = gone.get(at).copied() {
-            at += 1;
-            let Some(target) = self.members.iter().find(|other| other.number == next) else {
-                continue;
-            };
-            for other in &self.members {
-                let refers = other.refers_to(&target.target.name).unwrap_or(true);
-                if refers && !gone.contains(&other.number) {
-                    gone.push(other.number);
-                }
-            }
-        }
-        gone.split_off(1)
+        let group = self.members.iter().map(|it| (it.number, &it.target));
+        dependents(&group.collect::<Vec<_>>(), member)
     }
 
     async fn run(&self, stage: Stage, job: &Job, facts: RestoreFacts) -> Result<RestoreFacts> {

@@ -10,6 +10,7 @@ use crate::count::counted;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::Member;
 use crate::journal::JobFolder;
+use crate::pipe::Reject;
 use crate::weaviate::reason_of;
 
 /// The maximum number of reasons that are counted separately; all others are counted together.
@@ -74,9 +75,22 @@ pub(in crate::commands) fn by_reason(
             add(&mut kinds, line.id, line.reason);
         }
     }
+    Ok(by_frequency(kinds))
+}
+
+/// Like [`by_reason`], for these objects.
+pub(in crate::commands) fn grouped(rejects: &[Reject]) -> Vec<SameReason> {
+    let mut kinds = BTreeMap::new();
+    for Reject { key, reason } in rejects {
+        add(&mut kinds, key.id.to_string(), reason.clone());
+    }
+    by_frequency(kinds)
+}
+
+fn by_frequency(kinds: BTreeMap<String, SameReason>) -> Vec<SameReason> {
     let mut kinds: Vec<SameReason> = kinds.into_values().collect();
     kinds.sort_by_key(|some| std::cmp::Reverse(some.count));
-    Ok(kinds)
+    kinds
 }
 
 fn add(kinds: &mut BTreeMap<String, SameReason>, id: String, words: String) {

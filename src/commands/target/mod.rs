@@ -11,6 +11,7 @@ mod created;
 mod creation;
 mod definition;
 mod existing;
+mod group;
 mod left;
 mod modules;
 mod properties;
@@ -39,6 +40,9 @@ pub(super) use creation::Made;
 pub use definition::Reshape;
 pub(super) use definition::Wanted;
 pub(super) use existing::{Existing, Fate};
+pub(super) use group::{
+    decode_definitions, dependents, encode_definitions, subject_of, with_complete,
+};
 pub(super) use left::changes_since;
 pub(super) use modules::check_modules;
 pub(super) use properties::{Additions, check_merge};

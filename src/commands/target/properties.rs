@@ -68,7 +68,7 @@ impl Additions {
         Definition::parse(value.to_string())
     }
 
-    fn names(&self) -> Vec<&str> {
+    pub fn names(&self) -> Vec<&str> {
         self.types.iter().map(|it| it.name.as_str()).collect()
     }
 }
@@ -263,6 +263,31 @@ impl Target<'_> {
             ));
         }
         Ok(made)
+    }
+
+    /// Adds properties while the job runs, and returns the new definition. Safe to repeat.
+    pub async fn extend(&self, additions: &Additions) -> Result<Definition> {
+        self.guard.check().await?;
+        // After a crash, the collection may have any part of them.
+        self.guard.change(|marks| marks.definition = None)?;
+        for body in &additions.bodies {
+            self.client.add_property(&self.name, body).await?;
+        }
+        let made = self.current_definition().await?;
+        self.guard
+            .change(|marks| marks.definition = Some(made.clone()))?;
+        Ok(made)
+    }
+
+    /// The definition that the server has now.
+    pub async fn current_definition(&self) -> Result<Definition> {
+        match self.client.collection(&self.name).await? {
+            Collection::Found(found) => Ok(found),
+            _ => Err(Error::new(
+                Kind::TargetRefused,
+                format!("collection `{}` no longer exists", self.name),
+            )),
+        }
     }
 
     /// Checks that properties that this job adds are either missing or have the wanted type.

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::commands::identity::Guard;
 use crate::commands::obligations;
 use crate::error::Result;
-use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Receipt};
+use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Member, Receipt};
 use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Source};
@@ -31,6 +31,7 @@ pub(in crate::commands) struct TenantsToActivate {
 
 /// The tenants of a lane that are currently activated.
 struct Window {
+    member: Member,
     owed: Obligation,
     tenants: Vec<String>,
     /// False once their deactivation was requested. Even if the request failed, they may be inactive.
@@ -219,6 +220,7 @@ impl ActivatingSource {
         }
         let (tenants, end) = self.window_at(lane, cursor);
         let window = Window {
+            member: lane.member,
             owed: self.activate(&tenants).await?,
             tenants,
             is_active: true,
@@ -236,7 +238,7 @@ impl ActivatingSource {
     /// Counts the objects in the window and deactivates its tenants.
     async fn close(&self, window: &mut Window) -> Result<()> {
         if window.is_active && self.is_counting {
-            self.count(&window.tenants).await?;
+            self.count(window.member, &window.tenants).await?;
         }
         window.is_active = false;
         obligations::deactivate(&self.client, &self.name, &window.tenants).await?;
@@ -244,16 +246,17 @@ impl ActivatingSource {
     }
 
     /// Compares the number of objects in the tenants with the number that was read.
-    async fn count(&self, tenants: &[String]) -> Result<()> {
+    async fn count(&self, member: Member, tenants: &[String]) -> Result<()> {
         let tenants: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
         let counts = self.client.counts_of(&self.name, &tenants).await?;
         let counts = tenants.iter().zip(counts);
         let uncounted = counts.filter(|(tenant, count)| *count != self.read_of(tenant));
         let uncounted = uncounted.count() as u64;
         if uncounted > 0 {
-            let before = UNCOUNTED.of(&self.folder.state()?)?.unwrap_or(0);
+            let note = UNCOUNTED.of_member(member);
+            let before = note.of(&self.folder.state()?)?.unwrap_or(0);
             self.folder.update_state(|state| {
-                UNCOUNTED.set(state, &(before + uncounted));
+                note.set(state, &(before + uncounted));
             })?;
         }
         Ok(())

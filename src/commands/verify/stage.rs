@@ -24,6 +24,9 @@ pub(in crate::commands) struct Verification {
     pub verdict: Verdict,
     /// Its findings, one sentence each.
     pub findings: Vec<String>,
+    /// The digests of both ends in the order of the comparison, hexadecimal.
+    #[serde(default)]
+    pub digests: Option<[String; 2]>,
 }
 
 impl Verification {
@@ -32,6 +35,7 @@ impl Verification {
         Verification {
             verdict,
             findings: vec![sentence],
+            digests: None,
         }
     }
 }
@@ -48,6 +52,7 @@ pub(in crate::commands) async fn make(
     Ok(Verification {
         verdict: found.verdict_of_job(),
         findings: found.sentences(),
+        digests: Some([&found.one, &found.two].map(|end| end.digest.to_string())),
     })
 }
 

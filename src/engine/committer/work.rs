@@ -220,7 +220,7 @@ impl Work {
                     let member = self.job.lane(*lane).map_or(0, |lane| lane.member);
                     let lines = request.rejects.iter();
                     self.rejects
-                        .append(lines.map(|reject| reject_line(reject, member)))?;
+                        .append(lines.map(|reject| reject.line(member)))?;
                     is_dirty = true;
                 }
                 receipt.rejects_length = self.rejects.length();
@@ -341,16 +341,6 @@ fn entry(ask: &Ask, job: &Job) -> Entry {
         }
         .into(),
     }
-}
-
-fn reject_line(reject: &Reject, member: Member) -> String {
-    let tenant = reject.key.tenant.name();
-    let mut line = serde_json::json!({"id": reject.key.id.to_string(), "tenant": tenant, "reason": reject.reason});
-    if member > 0 {
-        // The number of the collection in its group; 0 is omitted.
-        line["member"] = member.into();
-    }
-    line.to_string()
 }
 
 fn phase_name(phase: &Phase) -> &'static str {

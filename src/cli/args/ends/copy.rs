@@ -11,24 +11,39 @@ use crate::cli::args::job::{ResumeArgs, TuningArgs};
 use crate::cli::args::restore::OnConflict;
 use crate::cli::args::subset::SubsetArgs;
 use crate::cli::args::values;
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 
-/// Copy a collection to another name or another server
+/// Copy collections to other names or another server
 ///
 /// Copies the definition, tenants with their states, objects with their vectors, references and, if the name stays the
 /// same, aliases. Nothing is stored in between. Objects that applications write to the source in the meantime are counted,
 /// and the exit code is 3.
+///
+/// With --to, all names are sources, and one job copies them together with their references to each other.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col copy Article ArticleCopy\n  \
-    elysiactl col copy old:Article new:Article --resume")]
+    elysiactl col copy old:Article new:Article --resume\n  \
+    elysiactl col copy old:Article old:Author --to new: --resume")]
 pub struct CopyArgs {
-    /// The source: [PROFILE:]COLLECTION
-    #[arg(value_name = "A")]
-    pub source: String,
-    /// The target: [PROFILE:]COLLECTION
-    #[arg(value_name = "B")]
-    pub target: String,
+    /// The source A and the target B, each as [PROFILE:]COLLECTION; with --to, the sources as names or globs
+    #[arg(value_name = "COLLECTION", required = true)]
+    pub ends: Vec<String>,
+    /// Copy all named collections to this server: `PROFILE:`, a URL, or `:` for the server of the sources
+    #[arg(long, value_name = "SERVER", group = "target_server")]
+    pub to: Option<String>,
+    /// With --to: leave these collections out: a comma list, a glob, or @FILE
+    #[arg(long, value_name = "NAME", requires = "to")]
+    pub exclude: Vec<String>,
+    /// With --to: also copy the collections that the named ones refer to
+    #[arg(long, requires = "to")]
+    pub with_references: bool,
+    /// With --to: give a collection another name
+    #[arg(long = "name", value_name = "OLD=NEW", requires = "to")]
+    pub names: Vec<String>,
+    /// With --to: append this to the name of every collection
+    #[arg(long, value_name = "S", conflicts_with = "names", requires = "to")]
+    pub name_suffix: Option<String>,
     /// Copy into an existing collection
     #[arg(long)]
     pub merge: bool,
@@ -83,9 +98,9 @@ pub struct CopyArgs {
     /// Afterwards copy what applications have changed in the source, until little is left
     #[arg(long)]
     pub catch_up: bool,
-    /// At the end, point this alias to the target; created if missing
+    /// At the end, point this alias to the target; created if missing. With several collections: ALIAS=SOURCE
     #[arg(long, value_name = "ALIAS")]
-    pub switch_alias: Option<String>,
+    pub switch_alias: Vec<String>,
     /// Like --catch-up, and block writes to the source while the last changes are copied
     #[arg(long)]
     pub block_writes: bool,
@@ -108,6 +123,30 @@ pub struct CopyArgs {
 
 impl CopyArgs {
     pub(in crate::cli::args) fn expand(&mut self) -> Result<()> {
+        match self.to.as_deref() {
+            None if self.ends.len() == 2 => {}
+            None => {
+                return Err(Error::new(Kind::Usage, "a copy needs one source and one target")
+                    .with_hint("write `col copy A B`, or `col copy A... --to PROFILE:` for several collections"));
+            }
+            Some(url) if url.contains("://") => self.server.target_url = Some(url.to_owned()),
+            Some(other) if !other.ends_with(':') => {
+                return Err(Error::new(Kind::Usage, "the value of --to is not a server")
+                    .with_hint("write a profile with a colon, such as `new:`, a URL with http:// or https://, or `:` for the server of the sources"));
+            }
+            Some(_) if self.server.target_grpc_url.is_some() => {
+                return Err(Error::new(
+                    Kind::Usage,
+                    "--target-grpc-url needs a URL in --to",
+                ));
+            }
+            Some(_) => {}
+        }
+        if self.to.is_some() {
+            self.ends = values::expand_some(&self.ends, "collections")?;
+        }
+        self.exclude = values::expand_list(&self.exclude)?;
+        self.names = values::expand_list(&self.names)?;
         self.tenants = values::expand_tenants(&self.tenants)?;
         self.subset.expand(None)
     }

@@ -12,10 +12,10 @@ use clap::Args;
 #[command(next_help_heading = "Server of B")]
 pub struct TargetArgs {
     /// Address of B's server [default: the server of A]
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", group = "target_server")]
     pub target_url: Option<String>,
     /// Address of its gRPC [default: derived from --target-url]
-    #[arg(long, value_name = "URL", requires = "target_url")]
+    #[arg(long, value_name = "URL", requires = "target_server")]
     pub target_grpc_url: Option<String>,
     /// Read the API key for it from this file
     #[arg(long, value_name = "FILE")]

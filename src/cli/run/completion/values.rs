@@ -49,7 +49,7 @@ fn kind(path: &str, id: &str) -> Option<Kind> {
     match (path, id) {
         ("col ls" | "col show" | "col rm" | "col clear" | "col backup", "names")
         | ("col backup", "exclude") => Some(Kind::Collections),
-        ("col copy", "source" | "target") | ("col diff", "one" | "two") => Some(Kind::Ends),
+        ("col copy", "ends") | ("col diff", "one" | "two") => Some(Kind::Ends),
         ("jobs resume" | "jobs cancel", "id") => Some(Kind::UnfinishedJobs),
         (path, "id") if path.starts_with("jobs ") => Some(Kind::Jobs),
         ("backups show", "id") => Some(Kind::Archives),

@@ -6,15 +6,17 @@ use crate::cli::args::ends::copy::CopyArgs;
 use crate::cli::args::restore::OnConflict;
 use crate::cli::config::Purpose;
 use crate::cli::protect::refuse_protected;
-use crate::cli::run::ends::{Second, Servers, Written};
+use crate::cli::run::connect::Connected;
+use crate::cli::run::ends::names::{self, Names};
+use crate::cli::run::ends::{Second, Servers};
 use crate::cli::run::restore::read_patch;
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, BlockWrites, CopyAnswer, CopyRequest, Inactive, Reshape, Session};
 use crate::error::{Error, Kind, Result};
-use crate::model::CollectionName;
+use crate::weaviate::Connection;
 
 pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done> {
-    let (one, two) = (Written::parse(&args.source)?, Written::parse(&args.target)?);
+    let (one, two) = names::ends(args)?;
     let servers = Servers {
         run,
         target: &args.server,
@@ -26,10 +28,6 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
             "--catch-up and --block-writes replace what was changed, so they can be used only with --on-conflict overwrite",
         ));
     }
-    if let Some(alias) = &args.switch_alias {
-        // Aliases follow the rules of collection names.
-        CollectionName::parse(alias)?;
-    }
     let source = servers.connect(
         &one,
         None,
@@ -38,35 +36,52 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
             false => Purpose::Read,
         },
     )?;
+    let (source_text, target_text) = (one.to_string(), two.to_string());
     let second = Second {
-        typed: &args.target,
-        first: one.profile().map(|profile| (profile, args.source.as_str())),
+        typed: &target_text,
+        first: one.profile().map(|profile| (profile, source_text.as_str())),
     };
     let purpose = match args.merge {
         true => Purpose::Destroy,
         false => Purpose::Write,
     };
     let target = servers.connect(&two, Some(second), purpose)?;
-    let name = collection(&two)?;
-    if args.merge {
-        refuse_protected(name.as_str(), &target.protect)?;
-    }
     // The job records how the target is reached like any other job, and the source in addition.
-    let _ = run.reached.set(target.reached);
+    let _ = run.reached.set(target.reached.clone());
     let mut session = run.session(&args.tuning, &args.resume)?;
     run.look_first(
         &mut session,
         args.force || !args.merge || args.resume.resume,
     );
-    let (mut source_server, mut target_server) = (source.connection, target.connection);
-    source_server.allow_degraded = args.tuning.allow_degraded;
-    target_server.allow_degraded = args.tuning.allow_degraded;
-    let mut request = CopyRequest {
-        source: source_server,
-        source_reached: Some(source.reached),
-        collection: collection(&one)?,
-        target: target_server,
-        name,
+    let mut requests = Vec::new();
+    for names in names::all(&session, &source.connection, args).await? {
+        if args.merge {
+            refuse_protected(names.target.as_str(), &target.protect)?;
+        }
+        requests.push(request(args, (&source, &target), names)?);
+    }
+    if !run.is_dry_run() {
+        ask(run, args, &session, &mut requests, &target.protect).await?;
+    }
+    let outcome = commands::copy_group(&session, &requests).await;
+    outcome.map(Done::from)
+}
+
+fn request(
+    args: &CopyArgs,
+    (source, target): (&Connected, &Connected),
+    names: Names,
+) -> Result<CopyRequest> {
+    let server = |end: &Connected| Connection {
+        allow_degraded: args.tuning.allow_degraded,
+        ..end.connection.clone()
+    };
+    Ok(CopyRequest {
+        source: server(source),
+        source_reached: Some(source.reached.clone()),
+        collection: names.source,
+        target: server(target),
+        name: names.target,
         tenants: args.tenants.clone(),
         inactive: match (args.activate_tenants, args.skip_inactive) {
             (true, _) => Inactive::Activate,
@@ -83,28 +98,12 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         reshape: reshape(args)?,
         verify: args.verify,
         catch_up: args.catch_up,
-        switch_alias: args.switch_alias.clone(),
+        switch_alias: names.alias.map(|alias| alias.to_string()),
         block_writes: args.block_writes.then_some(BlockWrites {
             at_most: args.block_writes_at_most,
             stays: args.leave_blocked,
         }),
-    };
-    if !run.is_dry_run() {
-        ask(run, args, &session, &mut request, &target.protect).await?;
-    }
-    let outcome = commands::copy(&session, &request).await;
-    outcome.map(Done::from)
-}
-
-fn collection(end: &Written) -> Result<CollectionName> {
-    match end {
-        Written::Collection { name, .. } => Ok(name.clone()),
-        Written::Archive(path) => Err(Error::new(
-            Kind::Usage,
-            format!("`{}` is not a collection", path.display()),
-        )
-        .with_hint("use `elysiactl col backup` or `elysiactl col restore` for archives")),
-    }
+    })
 }
 
 /// Asks before data is deleted or overwritten, and before something costs money.
@@ -112,7 +111,7 @@ async fn ask(
     run: &Run,
     args: &CopyArgs,
     session: &Session,
-    request: &mut CopyRequest,
+    requests: &mut [CopyRequest],
     protect: &[String],
 ) -> Result<()> {
     let may_ask = args.merge
@@ -122,7 +121,7 @@ async fn ask(
     if !may_ask {
         return Ok(());
     }
-    for (plan, answer) in commands::copy_questions(session, request).await? {
+    for (plan, answer) in commands::copy_questions(session, requests).await? {
         let plan = run.screen.with_origin(&plan);
         match answer {
             CopyAnswer::Name(name) => {
@@ -132,7 +131,7 @@ async fn ask(
             CopyAnswer::Cost(cost) => {
                 run.agree(session, &plan, &format!("{cost}."), "--revectorize")
                     .await?;
-                request.revectorize = true;
+                requests.iter_mut().for_each(|it| it.revectorize = true);
             }
         }
     }

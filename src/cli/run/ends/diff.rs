@@ -127,6 +127,7 @@ fn end(servers: &Servers<'_>, written: &Written, second: Option<Second<'_>>) -> 
     let name = match written {
         Written::Archive(path) => return Ok(End::Archive(path.clone())),
         Written::Collection { name, .. } => name.clone(),
+        Written::Server(_) => return Err(Error::new(Kind::Usage, "no collection was named")),
     };
     let connected = servers.connect(written, second, Purpose::Read)?;
     Ok(End::Collection {

@@ -2,6 +2,7 @@
 
 pub(super) mod copy;
 pub(super) mod diff;
+mod names;
 pub(super) mod verify;
 
 use std::fmt;
@@ -19,6 +20,8 @@ use crate::storage::Destination;
 /// One end, as typed.
 pub(super) enum Written {
     Archive(PathBuf),
+    /// The server of several collections, by its profile.
+    Server(Option<String>),
     Collection {
         profile: Option<String>,
         name: CollectionName,
@@ -48,7 +51,7 @@ impl Written {
     pub fn profile(&self) -> Option<&str> {
         match self {
             Written::Archive(_) => None,
-            Written::Collection { profile, .. } => profile.as_deref(),
+            Written::Server(profile) | Written::Collection { profile, .. } => profile.as_deref(),
         }
     }
 }
@@ -61,6 +64,7 @@ impl fmt::Display for Written {
                 profile: Some(profile),
                 name,
             } => write!(f, "{profile}:{name}"),
+            Written::Server(profile) => write!(f, "{}:", profile.as_deref().unwrap_or_default()),
             Written::Collection { name, .. } => write!(f, "{name}"),
         }
     }
@@ -84,8 +88,10 @@ impl Servers<'_> {
     /// Refuses a connection flag that applies to neither end, because it would be ignored.
     pub fn check_flags(&self, ends: &[&Written]) -> Result<()> {
         let takes_flags = |(at, end): (usize, &&Written)| {
-            matches!(end, Written::Collection { profile: None, .. })
-                && (at == 0 || self.target.target_url.is_none())
+            matches!(
+                end,
+                Written::Collection { profile: None, .. } | Written::Server(None)
+            ) && (at == 0 || self.target.target_url.is_none())
         };
         if ends.iter().enumerate().any(takes_flags) {
             return Ok(());

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::commands::copy::CopyRequest;
 use crate::commands::copy::looked::Looked;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{about_seconds, describe_block, time_to_read};
@@ -13,32 +12,40 @@ use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
 /// To block a shard and to release it. Several are changed in parallel.
 const PER_SHARD: Duration = Duration::from_millis(2);
 
-/// The time of the last pass, which lists the ids of both ends; `None` if writes are not blocked.
+/// Estimates how long writes are refused, if they are blocked. All collections wait for the last one.
 pub(in crate::commands::copy) async fn estimate(
     session: &Session,
-    request: &CopyRequest,
-    looked: &Looked,
-) -> Result<Option<Duration>> {
-    if request.block_writes.is_none() {
-        return Ok(None);
+    group: &mut [Looked],
+) -> Result<()> {
+    if group.iter().all(|it| it.request.block_writes.is_none()) {
+        return Ok(());
     }
+    let mut time = Duration::ZERO;
+    for looked in &*group {
+        time = time.saturating_add(time_of_pass(session, looked).await?);
+    }
+    group.iter_mut().for_each(|it| it.blocked_for = Some(time));
+    Ok(())
+}
+
+/// The time of the last pass, which lists the ids of both ends.
+async fn time_of_pass(session: &Session, looked: &Looked) -> Result<Duration> {
     let (ends, seen) = (&looked.ends, &looked.seen);
     let shards = u32::try_from(seen.counts.len()).unwrap_or(u32::MAX);
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
     let plan = ReadPlan::choose(&ends.source, &ends.found.definition, Wanted::Keys)?;
-    let (client, name) = (ends.source.clone(), request.collection.clone());
+    let (client, name) = (ends.source.clone(), looked.request.collection.clone());
     let source = CollectionSource::new(client, name, tenant.into_iter().collect(), plan);
     let policy = session.context().policy;
     let measure = || time_to_read(&source, seen.count);
     let reading = policy.run("estimate the time", measure).await?;
-    Ok(Some(
-        PER_SHARD.saturating_mul(shards).saturating_add(reading),
-    ))
+    Ok(PER_SHARD.saturating_mul(shards).saturating_add(reading))
 }
 
 /// Adds the estimate to the plan.
-pub(super) fn describe(plan: &mut Plan, request: &CopyRequest, looked: &Looked) {
+pub(super) fn describe(plan: &mut Plan, looked: &Looked) {
+    let request = &looked.request;
     if let (Some(block), Some(time)) = (&request.block_writes, looked.blocked_for) {
         let limit = humantime::format_duration(block.at_most);
         describe_block(
@@ -50,10 +57,8 @@ pub(super) fn describe(plan: &mut Plan, request: &CopyRequest, looked: &Looked) 
 }
 
 /// Refuses an estimate above the limit.
-pub(in crate::commands::copy) fn check_estimate(
-    request: &CopyRequest,
-    looked: &Looked,
-) -> Result<()> {
+pub(in crate::commands::copy) fn check_estimate(looked: &Looked) -> Result<()> {
+    let request = &looked.request;
     let (Some(block), Some(time)) = (&request.block_writes, looked.blocked_for) else {
         return Ok(());
     };

@@ -1,6 +1,5 @@
 //! The dry run of a copy: checks what the real run checks before its first write, and counts conflicts of a merge.
 
-use crate::commands::copy::CopyRequest;
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::looked::Looked;
 use crate::commands::copy::plan::blocked_writes::check_estimate;
@@ -8,7 +7,7 @@ use crate::commands::copy::plan::questions::check_cost;
 use crate::commands::copy::plan::{conflicts, plan_with};
 use crate::commands::obligations::definition::active;
 use crate::commands::session::estimate::{Cost, JSON, SAMPLED_TENANTS};
-use crate::commands::session::{Outcome, Session, estimate};
+use crate::commands::session::{Session, estimate};
 use crate::commands::target::{check_merge, fate_of_conflicts, refuse_conflicts};
 use crate::count::{counted, grouped};
 use crate::error::Result;
@@ -20,17 +19,18 @@ use crate::weaviate::{Collection, CollectionSink, CollectionSource};
 /// Makes the same decisions as the real run and shows the plan. Changes nothing.
 pub(in crate::commands::copy) async fn dry_run(
     session: &Session,
-    request: &CopyRequest,
     identity: &Identity,
     looked: &Looked,
-) -> Result<Outcome> {
-    let selected = count_selected(session, request, looked).await?;
-    let decided = decide(session, request, identity, (looked, selected)).await;
+    group: &[Looked],
+) -> Result<()> {
+    let request = &looked.request;
+    let selected = count_selected(session, looked).await?;
+    let decided = decide(session, group, identity, (looked, selected)).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.clone(),
-        _ => conflicts(request, looked).to_owned(),
+        _ => conflicts(looked).to_owned(),
     };
-    let mut plan = plan_with(request, looked, (&conflicts, selected));
+    let mut plan = plan_with(looked, (&conflicts, selected));
     let (ends, seen) = (&looked.ends, &looked.seen);
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
     let some = active.take(SAMPLED_TENANTS).cloned().collect();
@@ -46,29 +46,30 @@ pub(in crate::commands::copy) async fn dry_run(
     let size = (selected.unwrap_or(seen.count), seen.chosen.len() as u64);
     estimate::describe(session, &mut plan, (&source, JSON), size, cost).await;
     session.show_plan(&plan);
-    decided.map(|_| Outcome::default())
+    decided.map(drop)
 }
 
 /// Refuses what the real run would refuse before its first write. For a merge, returns the conflicts by kind.
 async fn decide(
     session: &Session,
-    request: &CopyRequest,
+    group: &[Looked],
     identity: &Identity,
     (looked, selected): (&Looked, Option<u64>),
 ) -> Result<Option<String>> {
-    check_estimate(request, looked)?;
-    looked.check(session, request).await?;
+    let request = &looked.request;
+    check_estimate(looked)?;
+    looked.check(session, group).await?;
     if session.check_unfinished(identity, &looked.ends.target)? {
         return Ok(None);
     }
-    check_cost(request, looked)?;
-    looked.existing(session, request).check().await?;
+    check_cost(looked)?;
+    looked.existing(session).check().await?;
     let Collection::Found(found) = &looked.there else {
         return Ok(None);
     };
     let (rules, name) = (request.rules(), &request.name);
     check_merge(session, rules, name, (&looked.fitted.definition, found))?;
-    let changes = count_conflicts(session, request, looked, found).await?;
+    let changes = count_conflicts(session, looked, found).await?;
     if changes.changed > 0 && request.on_conflict == ConflictPolicy::Fail {
         return Err(refuse_conflicts(name, rules.words, changes.changed));
     }
@@ -85,11 +86,8 @@ async fn decide(
 }
 
 /// The number of objects that match the selection, in active tenants; `None` if everything is selected.
-async fn count_selected(
-    session: &Session,
-    request: &CopyRequest,
-    looked: &Looked,
-) -> Result<Option<u64>> {
+async fn count_selected(session: &Session, looked: &Looked) -> Result<Option<u64>> {
+    let request = &looked.request;
     let (client, name) = (&looked.ends.source, &request.collection);
     let count = looked
         .seen
@@ -100,10 +98,10 @@ async fn count_selected(
 /// Compares every object of the active tenants.
 async fn count_conflicts(
     session: &Session,
-    request: &CopyRequest,
     looked: &Looked,
     found: &Definition,
 ) -> Result<Changes> {
+    let request = &looked.request;
     let (ends, seen) = (&looked.ends, &looked.seen);
     let there = match found.has_tenants()? {
         true => active(&ends.target.tenants(&request.name).await?),

@@ -4,7 +4,6 @@ pub(super) mod blocked_writes;
 pub(super) mod dry_run;
 pub(super) mod questions;
 
-use crate::commands::copy::CopyRequest;
 use crate::commands::copy::looked::Looked;
 use crate::commands::lookup;
 use crate::commands::source::Inactive;
@@ -14,12 +13,13 @@ use crate::event::Plan;
 use crate::weaviate::Collection;
 
 /// The plan for dry runs and questions.
-pub(in crate::commands::copy) fn plan(request: &CopyRequest, looked: &Looked) -> Plan {
-    plan_with(request, looked, (conflicts(request, looked), None))
+pub(in crate::commands::copy) fn plan(looked: &Looked) -> Plan {
+    plan_with(looked, (conflicts(looked), None))
 }
 
 /// The possible conflicts, as far as they are known without a comparison.
-pub(in crate::commands::copy) fn conflicts(request: &CopyRequest, looked: &Looked) -> &'static str {
+pub(in crate::commands::copy) fn conflicts(looked: &Looked) -> &'static str {
+    let request = &looked.request;
     match &looked.there {
         Collection::Alias(_) => "no, but an alias has this name",
         Collection::Found(_) if !request.merge => "the collection exists; --merge is required",
@@ -30,10 +30,10 @@ pub(in crate::commands::copy) fn conflicts(request: &CopyRequest, looked: &Looke
 
 /// `selected` is the number of objects that match the selection, if they were counted.
 pub(in crate::commands::copy) fn plan_with(
-    request: &CopyRequest,
     looked: &Looked,
     (conflicts, selected): (&str, Option<u64>),
 ) -> Plan {
+    let request = &looked.request;
     let (ends, seen) = (&looked.ends, &looked.seen);
     let mut plan = Plan::new(format!(
         "copy collection `{}` to `{}`",
@@ -61,8 +61,8 @@ pub(in crate::commands::copy) fn plan_with(
     if !looked.fitted.lacks.is_empty() {
         plan.field("unknown to this server", lacking(&looked.fitted));
     }
-    describe_additions(&mut plan, request, looked);
-    describe_tenants(&mut plan, request, looked);
+    describe_additions(&mut plan, looked);
+    describe_tenants(&mut plan, looked);
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
     }
@@ -76,13 +76,14 @@ pub(in crate::commands::copy) fn plan_with(
             format!("`{alias}` will point to `{}` after the copy", request.name),
         );
     }
-    blocked_writes::describe(&mut plan, request, looked);
+    blocked_writes::describe(&mut plan, looked);
     plan.field("protocol", lookup::protocol(&ends.target));
     plan
 }
 
 /// The properties that the collection to merge into lacks.
-fn describe_additions(plan: &mut Plan, request: &CopyRequest, looked: &Looked) {
+fn describe_additions(plan: &mut Plan, looked: &Looked) {
+    let request = &looked.request;
     let Collection::Found(found) = &looked.there else {
         return;
     };
@@ -99,7 +100,8 @@ fn describe_additions(plan: &mut Plan, request: &CopyRequest, looked: &Looked) {
     }
 }
 
-fn describe_tenants(plan: &mut Plan, request: &CopyRequest, looked: &Looked) {
+fn describe_tenants(plan: &mut Plan, looked: &Looked) {
+    let request = &looked.request;
     let seen = &looked.seen;
     if seen.tenants.is_empty() {
         plan.typed("tenants", "none", 0);

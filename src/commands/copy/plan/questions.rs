@@ -1,6 +1,6 @@
 //! What the user must confirm before a copy: each question comes with its plan.
 
-use crate::commands::copy::looked::{Ends, Known, Looked};
+use crate::commands::copy::looked::{Ends, Looked};
 use crate::commands::copy::plan::plan;
 use crate::commands::copy::{CopyRequest, request};
 use crate::commands::identity::{Marks, Same, as_source, ask, check_address};
@@ -26,43 +26,50 @@ pub enum CopyAnswer {
 /// the unfinished job.
 pub async fn copy_questions(
     session: &Session,
-    request: &CopyRequest,
+    requests: &[CopyRequest],
 ) -> Result<Vec<(Plan, CopyAnswer)>> {
-    let ends = Ends::connect(session, request).await?;
+    let ends = Ends::connect(session, requests).await?;
+    let servers = request::first(&ends)?;
     let mut questions = Vec::new();
     if session.unfinished == Unfinished::Restart {
-        questions.extend(before_restart(session, request, &ends).await?);
+        questions.extend(before_restart(session, requests, servers).await?);
     }
-    if is_agreed_to(session, request, &ends).await? {
-        return Ok(questions);
+    if !is_agreed_to(session, requests, servers).await? {
+        for looked in Looked::all(session, requests, ends, Vec::new()).await? {
+            questions.extend(about_collection(session, &looked).await?);
+        }
     }
-    let looked = Looked::look(session, request, ends, Known::default()).await?;
-    if let Some(cost) = cost(request, &looked)? {
-        let mut plan = plan(request, &looked);
+    Ok(questions)
+}
+
+async fn about_collection(session: &Session, looked: &Looked) -> Result<Vec<(Plan, CopyAnswer)>> {
+    let (request, mut questions) = (&looked.request, Vec::new());
+    if let Some(cost) = cost(looked)? {
+        let mut plan = plan(looked);
         plan.field("vectors to be computed", &cost);
         questions.push((plan, CopyAnswer::Cost(cost)));
     }
     let version = &looked.ends.found.version;
     if request.block_writes.is_some() && !reports_refused_batches(version) {
-        let mut plan = plan(request, &looked);
+        let mut plan = plan(looked);
         plan.field("applications that write in batches", format!(
             "while writes are refused, Weaviate {version} reports only the first object of a batch; the others are lost without an error"
         ));
         questions.push((plan, CopyAnswer::Name(request.collection.clone())));
     }
-    if request.merge && has_data(session, request, &looked).await? {
+    if request.merge && has_data(session, looked).await? {
         let name = CopyAnswer::Name(request.name.clone());
-        questions.push((plan(request, &looked), name));
+        questions.push((plan(looked), name));
     }
     Ok(questions)
 }
 
 async fn before_restart(
     session: &Session,
-    request: &CopyRequest,
+    requests: &[CopyRequest],
     ends: &Ends,
 ) -> Result<Vec<(Plan, CopyAnswer)>> {
-    let Some((folder, state)) = session.unfinished(&request::identity(request))? else {
+    let Some((folder, state)) = session.unfinished(&request::identity(requests)?)? else {
         return Ok(Vec::new());
     };
     check_address(session, &state, &ends.target)?;
@@ -77,26 +84,28 @@ async fn before_restart(
 }
 
 /// True if the user has confirmed the unfinished job and its target is still the same collection.
-async fn is_agreed_to(session: &Session, request: &CopyRequest, ends: &Ends) -> Result<bool> {
+async fn is_agreed_to(session: &Session, requests: &[CopyRequest], ends: &Ends) -> Result<bool> {
     if session.unfinished != Unfinished::Resume {
         return Ok(false);
     }
-    let Some((folder, state)) = session.unfinished(&request::identity(request))? else {
+    let Some((folder, state)) = session.unfinished(&request::identity(requests)?)? else {
         return Ok(false);
     };
     check_address(session, &state, &ends.target)?;
     check_address(session, &as_source(&state)?, &ends.source)?;
     let policy = session.context().policy;
-    let marks = Marks::read(&folder, &state, &request.name)?;
-    let same = ask(&policy, &ends.target, &request.name, &marks).await?;
-    Ok(match same {
-        Same::Unknown(_) if request.merge => folder.open_store()?.job.tally.batches > 0,
+    for CopyRequest { name, merge, .. } in requests {
+        let marks = Marks::read(&folder, &state, name)?;
         // A different collection is refused later.
-        _ => true,
-    })
+        if *merge && let Same::Unknown(_) = ask(&policy, &ends.target, name, &marks).await? {
+            return Ok(folder.open_store()?.job.tally.batches > 0);
+        }
+    }
+    Ok(true)
 }
 
-async fn has_data(session: &Session, request: &CopyRequest, looked: &Looked) -> Result<bool> {
+async fn has_data(session: &Session, looked: &Looked) -> Result<bool> {
+    let request = &looked.request;
     let Collection::Found(definition) = &looked.there else {
         return Ok(false);
     };
@@ -106,7 +115,8 @@ async fn has_data(session: &Session, request: &CopyRequest, looked: &Looked) -> 
 }
 
 /// The vectors that the target's server would compute because they are left out.
-fn cost(request: &CopyRequest, looked: &Looked) -> Result<Option<String>> {
+fn cost(looked: &Looked) -> Result<Option<String>> {
+    let request = &looked.request;
     // The server uses the modules of the target collection, whatever the source says.
     let written = match &looked.there {
         Collection::Found(there) if request.merge => there,
@@ -127,8 +137,8 @@ fn cost(request: &CopyRequest, looked: &Looked) -> Result<Option<String>> {
 }
 
 /// Refuses a copy without vectors into a collection with a vectorizer, unless the user has confirmed the cost.
-pub(in crate::commands::copy) fn check_cost(request: &CopyRequest, looked: &Looked) -> Result<()> {
-    let Some(cost) = cost(request, looked)? else {
+pub(in crate::commands::copy) fn check_cost(looked: &Looked) -> Result<()> {
+    let Some(cost) = cost(looked)? else {
         return Ok(());
     };
     Err(Error::new(Kind::Declined, format!("not confirmed: {cost}"))

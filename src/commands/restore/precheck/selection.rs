@@ -13,6 +13,7 @@ use crate::commands::restore::precheck::duplicates::Repeated;
 use crate::commands::restore::precheck::misfits::{check_fit, vector_words};
 use crate::commands::restore::precheck::{Precheck, Taken};
 use crate::commands::restore::retry::check_found;
+use crate::count::some_of;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Tenant};
@@ -222,14 +223,6 @@ pub(in crate::commands::restore) fn count_of(archive: &Archive, selection: &Sele
     let entries = trailer.integrity.tenants.iter();
     let chosen = entries.filter(|entry| chosen.contains(&entry.tenant));
     chosen.map(|entry| entry.count).sum()
-}
-
-/// The first names, and their number if there are more.
-pub(in crate::commands::restore) fn some_of(names: &[&str]) -> String {
-    match names.len() {
-        0..=10 => names.join(", "),
-        count => format!("{}, … ({count} in all)", names[..10].join(", ")),
-    }
 }
 
 /// The properties that hold references: those of the archive, and those of the definition that was given for it.

@@ -1,0 +1,162 @@
+//! The names of a copy: its sources, the target of each, and their aliases.
+
+use std::collections::BTreeMap;
+
+use crate::cli::args::ends::copy::CopyArgs;
+use crate::cli::run::ends::Written;
+use crate::cli::run::several::{Choice, choose};
+use crate::commands::Session;
+use crate::error::{Error, Kind, Result};
+use crate::model::CollectionName;
+use crate::weaviate::Connection;
+
+/// One collection of a copy.
+pub(super) struct Names {
+    pub source: CollectionName,
+    pub target: CollectionName,
+    pub alias: Option<CollectionName>,
+}
+
+/// Both ends as typed. With `--to` they name only servers.
+pub(super) fn ends(args: &CopyArgs) -> Result<(Written, Written)> {
+    if let (None, [source, target]) = (&args.to, &args.ends[..]) {
+        return Ok((Written::parse(source)?, Written::parse(target)?));
+    }
+    let mut profiles = args.ends.iter().map(|end| split(end).0);
+    let source = profiles.next().flatten();
+    if profiles.any(|other| other != source) {
+        return Err(
+            refused("the sources of one copy must be on the same server")
+                .with_hint("write the same profile in front of each name"),
+        );
+    }
+    let target = match args.to.as_deref() {
+        Some(":") => source,
+        Some(profile) if args.server.target_url.is_none() => profile.strip_suffix(':'),
+        _ => None,
+    };
+    let server = |profile: Option<&str>| Written::Server(profile.map(str::to_owned));
+    Ok((server(source), server(target)))
+}
+
+/// The profile and the name or pattern.
+fn split(end: &str) -> (Option<&str>, &str) {
+    end.split_once(':')
+        .map_or((None, end), |(profile, name)| (Some(profile), name))
+}
+
+/// The collections to copy, sorted: the order in which they are named is no part of the job.
+pub(super) async fn all(
+    session: &Session,
+    source: &Connection,
+    args: &CopyArgs,
+) -> Result<Vec<Names>> {
+    let mut all = match ends(args)? {
+        (Written::Archive(path), _) | (_, Written::Archive(path)) => {
+            let message = format!("`{}` is not a collection", path.display());
+            return Err(Error::new(Kind::Usage, message)
+                .with_hint("use `elysiactl col backup` or `elysiactl col restore` for archives"));
+        }
+        (Written::Collection { name: source, .. }, Written::Collection { name: target, .. }) => {
+            vec![Names {
+                source,
+                target,
+                alias: None,
+            }]
+        }
+        _ => group(session, source, args).await?,
+    };
+    if all.len() > 1 && args.subset.subset().ids.is_some() {
+        return Err(
+            refused("--ids selects objects of one collection, not of several")
+                .with_hint("run the command once for each collection"),
+        );
+    }
+    for typed in &args.switch_alias {
+        add_alias(&mut all, typed)?;
+    }
+    Ok(all)
+}
+
+async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Result<Vec<Names>> {
+    let patterns: Vec<String> = args
+        .ends
+        .iter()
+        .map(|end| split(end).1.to_owned())
+        .collect();
+    let choice = Choice {
+        names: &patterns,
+        all: false,
+        exclude: &args.exclude,
+        with_references: args.with_references,
+    };
+    let mut sources = choose(session, source, choice).await?;
+    sources.sort();
+    let mut renames = BTreeMap::new();
+    for typed in &args.names {
+        let Some((old, new)) = typed.split_once('=') else {
+            return Err(refused(format!("--name `{typed}` lacks the old name"))
+                .with_hint("write --name OLD=NEW"));
+        };
+        let old = CollectionName::parse(old.trim())?;
+        if !sources.contains(&old) {
+            return Err(not_a_source("--name", &old));
+        }
+        if renames.insert(old.clone(), new.trim().to_owned()).is_some() {
+            return Err(refused(format!("--name renames `{old}` twice")));
+        }
+    }
+    let suffix = args.name_suffix.as_deref().unwrap_or_default();
+    let names = |source: CollectionName| {
+        let target = renames
+            .remove(&source)
+            .unwrap_or_else(|| format!("{source}{suffix}"));
+        Ok(Names {
+            source,
+            target: CollectionName::parse(&target)?,
+            alias: None,
+        })
+    };
+    sources.into_iter().map(names).collect()
+}
+
+/// Adds a value of `--switch-alias`. Aliases follow the rules of collection names.
+fn add_alias(all: &mut [Names], typed: &str) -> Result<()> {
+    let (alias, source) = match (typed.split_once('='), &*all) {
+        (Some((alias, source)), _) => (alias, CollectionName::parse(source)?),
+        (None, [only]) => (typed, only.source.clone()),
+        (None, _) => {
+            return Err(refused(format!(
+                "--switch-alias `{typed}` does not name its collection"
+            ))
+            .with_hint(format!("write --switch-alias {typed}=SOURCE")));
+        }
+    };
+    let alias = CollectionName::parse(alias)?;
+    if all
+        .iter()
+        .any(|it| it.target == alias || it.alias.as_ref() == Some(&alias))
+    {
+        return Err(refused(format!(
+            "--switch-alias: `{alias}` is already the name of a target or of another alias"
+        )));
+    }
+    let names = all.iter_mut().find(|names| names.source == source);
+    let names = names.ok_or_else(|| not_a_source("--switch-alias", &source))?;
+    match names.alias.replace(alias) {
+        None => Ok(()),
+        Some(_) => Err(refused(format!(
+            "--switch-alias names two aliases for `{source}`"
+        ))),
+    }
+}
+
+fn not_a_source(flag: &str, name: &CollectionName) -> Error {
+    refused(format!(
+        "{flag}: collection `{name}` is not a source of this copy"
+    ))
+}
+
+fn refused(message: impl Into<String>) -> Error {
+    Error::new(Kind::Usage, message).with_kept("nothing was changed")
+}

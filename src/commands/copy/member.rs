@@ -1,0 +1,432 @@
+//! One collection of a copy: its source, its target and their comparison.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::commands::copy::CopyRequest;
+use crate::commands::copy::changes::{Changes, Comparison};
+use crate::commands::copy::facts::{Created, MemberFacts, Settled};
+use crate::commands::copy::request::{ALIAS, CATCH_UP, is_reshaped};
+use crate::commands::copy::source::WrittenObjects;
+use crate::commands::diff::{CopiedPart, End, verify_copy};
+use crate::commands::identity::{Guard, replicas};
+use crate::commands::session::Session;
+use crate::commands::source::{Seen, list_aliases};
+use crate::commands::target::{
+    Additions, ConflictSink, ContentHasher, ExistingObjects, FoundConflicts, Target,
+    refuse_conflicts,
+};
+use crate::commands::tenants::activation::{ActivatingSource, TenantsToActivate, UNCOUNTED};
+use crate::commands::verify::stage;
+use crate::commands::verify::stage::Verification;
+use crate::commands::{lookup, obligations, reconcile};
+use crate::error::{Error, Result};
+use crate::event::Event;
+use crate::format::Shape;
+use crate::job::{self, Job, Lane, Summary};
+use crate::model::{Definition, Key, Renames, Tenant};
+use crate::pipe::Selection;
+use crate::weaviate::{
+    Client, Collection, CollectionSink, CollectionSource, ReadPlan, ReferenceSink, Requirements,
+    TenantState, version_numbers, with_names, with_properties,
+};
+
+/// The maximum number of rejected objects that are looked up in the source.
+const MAX_LOOKED_UP: usize = 1_000;
+
+/// The current definitions of both ends. Applications may add properties to the source during a copy.
+pub(super) struct Definitions {
+    pub source: Definition,
+    pub target: Definition,
+}
+
+/// One collection of a running copy.
+pub(super) struct Member<'a> {
+    /// Its number in the group.
+    pub number: job::Member,
+    pub session: &'a Session,
+    pub request: CopyRequest,
+    pub source: Arc<Client>,
+    /// The version of the source's server.
+    pub source_version: String,
+    /// At the start of this run.
+    pub source_definition: Definition,
+    pub source_guard: Arc<Guard>,
+    /// The source before the copy.
+    pub seen: Seen,
+    pub selection: Selection,
+    /// The new names of all collections of the group.
+    pub renames: Renames,
+    /// The version of the target's server.
+    pub version: String,
+    /// True if an earlier run has worked on it.
+    pub is_resumed: bool,
+    /// The start of the job by the source's clock, in Unix milliseconds.
+    pub began: i64,
+    pub target: Target<'a>,
+}
+
+impl Member<'_> {
+    /// Creates the target, or checks the one to merge into.
+    pub async fn create(&self) -> Result<Created> {
+        let made = self.target.make().await?;
+        let mut removed = BTreeSet::new();
+        if is_reshaped(&self.target.folder.state()?) {
+            let lacking = Additions::of(&self.source_definition, &made.definition)?;
+            removed.extend(lacking.names().into_iter().map(str::to_owned));
+        }
+        Ok(Created {
+            made,
+            tenants: self.tenants(),
+            known: self.seen.tenants.iter().map(|it| it.name.clone()).collect(),
+            removed,
+        })
+    }
+
+    /// Reads the definitions of both ends.
+    pub async fn definitions(&self) -> Result<Definitions> {
+        let (name, version) = (&self.request.collection, self.source_version.clone());
+        let source = lookup::look_for(self.session, &self.source, name, version).await?;
+        let policy = self.session.context().policy;
+        let target = policy.run("find the collection", || self.target.current_definition());
+        Ok(Definitions {
+            source: source.definition,
+            target: target.await?,
+        })
+    }
+
+    /// The selected properties that the source has gained during the copy and the target lacks.
+    pub fn new_properties(&self, facts: &MemberFacts, now: &Definitions) -> Result<Additions> {
+        let removed = &facts.created()?.removed;
+        let source = self
+            .request
+            .subset
+            .narrow(with_names(&now.source, &self.renames)?)?;
+        let mut wanted = source.properties()?;
+        wanted.retain(|it| {
+            !(removed.contains(&it.name) || self.request.skip_references && it.is_reference())
+        });
+        let names = wanted.into_iter().map(|property| property.name).collect();
+        Additions::of(&with_properties(&source, &names)?, &now.target)
+    }
+
+    /// The objects that could not be copied.
+    pub fn rejected(&self, facts: &MemberFacts) -> Result<BTreeSet<Key>> {
+        match facts.caught_up() {
+            Some(done) => Ok(done.rejects.iter().map(|it| it.key.clone()).collect()),
+            None => reconcile::read_rejected(&self.target.folder, self.number),
+        }
+    }
+
+    /// The objects that the first two passes have rejected, with the reasons.
+    pub fn reject_reasons(&self) -> Result<BTreeMap<Key, String>> {
+        let lines = self.target.folder.rejected()?.unwrap_or_default();
+        reconcile::reasons_in(&lines, self.number)
+    }
+
+    /// The alias that is to lead to the target, if any run of the job has named one.
+    pub fn alias(&self) -> Result<Option<String>> {
+        ALIAS
+            .of_member(self.number)
+            .of(&self.target.folder.state()?)
+    }
+
+    /// The number of activated tenants whose objects changed while they were read.
+    pub fn uncounted(&self) -> Result<u64> {
+        let noted = UNCOUNTED
+            .of_member(self.number)
+            .of(&self.target.folder.state()?)?;
+        Ok(noted.unwrap_or(0))
+    }
+
+    /// The tenants to create, with their final states.
+    fn tenants(&self) -> Vec<TenantState> {
+        let is_chosen = |state: &&TenantState| {
+            let tenant = Tenant::named(&state.name);
+            self.seen.chosen.binary_search(&tenant).is_ok()
+        };
+        let chosen = self.seen.tenants.iter().filter(is_chosen);
+        chosen.cloned().collect()
+    }
+
+    /// The tenants that are copied and still exist.
+    fn copied(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
+        let (tenants, followed) = (&facts.created()?.tenants, facts.followed_tenants());
+        let is_copied = |tenant: &&Tenant| {
+            let mut copied = tenants.iter();
+            let was_copied = copied.any(|state| state.name == tenant.as_str());
+            **tenant == Tenant::NONE || followed.has(tenant.as_str(), was_copied)
+        };
+        let new = followed.created.iter().map(|name| Tenant::named(name));
+        let copied = self.seen.chosen.iter().filter(is_copied).cloned();
+        let copied: BTreeSet<Tenant> = copied.chain(new).collect();
+        Ok(copied.into_iter().collect())
+    }
+
+    fn source(&self, tenants: &[Tenant], plan: ReadPlan) -> ActivatingSource {
+        let (client, name) = (self.source.clone(), self.request.collection.clone());
+        let source = CollectionSource::new(client.clone(), name.clone(), tenants.to_vec(), plan)
+            .counted(self.seen.counts.iter().cloned())
+            .only(self.selection.clone());
+        let folder = self.target.folder.clone();
+        ActivatingSource::new(
+            source,
+            client,
+            folder,
+            name,
+            tenants,
+            &self.seen.to_activate,
+        )
+        .guarded(Some(self.source_guard.clone()))
+    }
+
+    /// True if references are copied.
+    pub fn has_references(&self) -> Result<bool> {
+        Ok(!self.target.definition.references()?.is_empty())
+    }
+
+    /// The sink that writes objects without their references, whatever the target already has.
+    pub fn object_sink(&self, source: &Definition, made: &Definition) -> Result<CollectionSink> {
+        let target = &self.target;
+        let requirements = Requirements::of_live_source(made, !self.request.revectorize)?;
+        let references = source.reference_names()?;
+        let sink = CollectionSink::new(target.client.clone(), made.clone(), target.guard.clone())?;
+        Ok(sink.requiring(requirements.without(references)))
+    }
+
+    /// The number of objects in the source; `None` if it has inactive tenants.
+    pub fn expected(&self) -> Option<u64> {
+        Some(self.seen.count).filter(|_| self.seen.to_activate.is_empty())
+    }
+
+    /// The ends of the first pass.
+    pub async fn object_ends(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<(ActivatingSource, ConflictSink)> {
+        let target = &self.target;
+        if self.request.merge
+            && let Collection::Found(found) = target.client.collection(&target.name).await?
+        {
+            // An earlier run may already have restored the flags.
+            target.pin_automation(&found).await?;
+        }
+        target.confirm_grpc().await?;
+        let source = self.source(&self.copied(facts)?, self.seen.plan);
+        let is_own = |lane: &Lane| lane.member == self.number;
+        let mut receipts = job.receipts_in_order();
+        receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
+        source.count_read(&receipts);
+        let sink = self.object_sink(&self.source_definition, &facts.created()?.made.definition)?;
+        let sink = match self.seen.to_activate.is_empty() {
+            true => sink,
+            false => sink.counting_tenants(),
+        };
+        let has_begun = |lane: &Lane| is_own(lane) && (lane.seq > 0 || lane.intent.is_some());
+        let sink = match job.lanes.iter().any(has_begun) {
+            true => sink,
+            false => sink.beginning_with(self.expected().unwrap_or(u64::MAX)),
+        };
+        let sink = target.resolving(sink, self.existing_objects(facts)?);
+        Ok((source, sink))
+    }
+
+    fn existing_objects(&self, facts: &MemberFacts) -> Result<ExistingObjects> {
+        let shape = Shape::renamed(&self.source_definition, self.renames.clone())?;
+        let ours = ContentHasher::without(shape, self.source_definition.reference_names()?);
+        let made = &facts.created()?.made.definition;
+        ExistingObjects::of(&self.target, made, ours, !self.request.skip_vectors)
+    }
+
+    /// The sink that replaces the references of objects.
+    pub fn reference_sink(&self, made: &Definition) -> Result<ReferenceSink> {
+        let target = &self.target;
+        ReferenceSink::new(
+            target.client.clone(),
+            made,
+            self.renames.clone(),
+            target.guard.clone(),
+        )
+    }
+
+    /// The ends of the second pass.
+    pub fn reference_ends(&self, facts: &MemberFacts) -> Result<(WrittenObjects, ReferenceSink)> {
+        let rejected = self.rejected(facts)?;
+        let (plan, existing) = match self.request.keeps_existing() {
+            true => (self.seen.plan, Some(self.existing_objects(facts)?)),
+            false => (ReadPlan::PropertiesOverRest, None),
+        };
+        let source = WrittenObjects {
+            source: self.source(&self.copied(facts)?, plan).without_counts(),
+            rejected,
+            existing,
+        };
+        let sink = self.reference_sink(&facts.created()?.made.definition)?;
+        let sink = match self.is_resumed {
+            true => sink.after_an_earlier_run(),
+            false => sink,
+        };
+        // An object that existed before may already have references.
+        let sink = match self.request.merge {
+            true => sink,
+            false => sink.appending_to_new_objects(),
+        };
+        Ok((source, sink))
+    }
+
+    /// A comparison of both ends in these tenants, which must be active.
+    pub fn comparison(&self, now: &Definitions, tenants: &[Tenant]) -> Result<Comparison> {
+        let comparison = Comparison::new(
+            self.session,
+            &self.request,
+            (&self.source, &now.source),
+            (&self.target.client, &now.target),
+            (tenants, self.renames.clone()),
+        )?;
+        Ok(Comparison {
+            source: comparison.source.among(self.seen.count),
+            began: self.began,
+            ..comparison
+        })
+    }
+
+    /// With `--on-conflict fail`: refuses if an existing object differs, before anything is written.
+    pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
+        let copied = self.copied(facts)?.into_iter();
+        let active = copied.filter(|tenant| !self.seen.to_activate.contains(tenant));
+        let comparison = Comparison {
+            // Every object is compared, whatever its time.
+            began: 0,
+            ..self.comparison(&self.definitions().await?, &active.collect::<Vec<Tenant>>())?
+        };
+        let differing = comparison.count().await?.changed;
+        match differing {
+            0 => Ok(()),
+            count => {
+                let (name, words) = (&self.target.name, self.target.rules.words);
+                Err(refuse_conflicts(name, words, count).with_kept("nothing was written"))
+            }
+        }
+    }
+
+    /// Counts what differs between source and target.
+    pub async fn compare(&self, job: &Job, facts: &MemberFacts) -> Result<Changes> {
+        self.session.reporter.event(&Event::Stage {
+            doing: "compare the ids of source and target",
+        });
+        self.source_guard.check().await?;
+        self.target.guard.check().await?;
+        replicas::keep(self.session, &self.source, &self.target.folder)?;
+        replicas::keep(self.session, &self.target.client, &self.target.folder)?;
+        let followed = facts.followed_tenants();
+        let tenants = self.source_tenants(facts, &followed).await?;
+        let now = self.definitions().await?;
+        let comparison = Comparison {
+            rejected: self.rejected(facts)?,
+            ..self.comparison(&now, &tenants.active)?
+        };
+        let mut changes = comparison.count().await?;
+        changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
+        self.target.count_what_is_left().await?;
+        if self.request.merge && !CATCH_UP.is_in(&self.target.folder.state()?) {
+            // The target may hold other objects. With --catch-up it is meant to equal the source.
+            changes.removed = 0;
+        }
+        // Some of them were kept on request.
+        let kept = FoundConflicts::of(job, self.number).kept;
+        changes.changed = changes.changed.saturating_sub(kept);
+        changes.uncounted = self.uncounted()?;
+        tenants.count_in(&mut changes);
+        if facts.caught_up().is_none() {
+            changes.gone = self.gone(&comparison.rejected).await?;
+        }
+        Ok(changes)
+    }
+
+    /// The number of rejected objects that were deleted from the source. If there are many, they are not looked up.
+    async fn gone(&self, rejected: &BTreeSet<Key>) -> Result<u64> {
+        let mut gone = 0;
+        for key in rejected.iter().take(MAX_LOOKED_UP) {
+            let there = self.source.has_object(&self.request.collection, key);
+            gone += u64::from(!there.await?);
+        }
+        Ok(gone)
+    }
+
+    /// True if any run of the job has asked for the comparison.
+    pub fn is_to_be_verified(&self) -> Result<bool> {
+        Ok(stage::WANTED.is_in(&self.target.folder.state()?))
+    }
+
+    /// Compares every object.
+    pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
+        let end = |connection, name: &crate::model::CollectionName| End::Collection {
+            connection: Box::new(Clone::clone(connection)),
+            name: name.clone(),
+        };
+        let tenants = match self.source_definition.has_tenants()? {
+            true => Some(self.copied(facts)?.into_iter().collect()),
+            false => None,
+        };
+        let skipped = match self.request.skip_references {
+            true => self.source_definition.references()?,
+            false => Vec::new(),
+        };
+        let part = CopiedPart {
+            source: end(&self.request.source, &self.request.collection),
+            target: end(&self.request.target, &self.request.name),
+            selection: Selection {
+                tenants,
+                without_vectors: self.request.skip_vectors,
+                left_out_properties: skipped.into_iter().map(|it| it.name).collect(),
+                ..self.selection.clone()
+            },
+            renames: self.renames.clone(),
+            rejected: self.rejected(facts)?,
+            merged: self.request.merge,
+            keeps: self.request.keeps_existing(),
+            began: self.began,
+            cut_over: facts
+                .cut_over_done()
+                .map(|done| (done.target_time, done.source_time)),
+            to_activate: TenantsToActivate {
+                tenants: self.seen.to_activate.clone(),
+                folder: self.target.folder.clone(),
+            },
+        };
+        let comparison = verify_copy(self.session, part);
+        let made = stage::make(self.session, &self.target.folder, comparison).await;
+        made.map_err(|error| error.within("source and target were not compared"))
+    }
+
+    /// Sets tenant states, automation flags and aliases.
+    pub async fn settle(&self, facts: &MemberFacts) -> Result<Settled> {
+        let (aliases, unlisted) = match self.request.name == self.request.collection {
+            true => list_aliases(&self.source, &self.request.collection).await?,
+            // The aliases belong to the collection with the old name.
+            false => (Vec::new(), None),
+        };
+        let mut tenants = facts.created()?.tenants.clone();
+        let followed = facts.followed_tenants();
+        tenants.retain(|tenant| followed.has(&tenant.name, true));
+        let version = version_numbers(&self.version).unwrap_or_default();
+        Ok(Settled {
+            aliases: self.target.settle(tenants, &aliases, version).await?,
+            unlisted,
+        })
+    }
+
+    /// Deactivates tenants of the source and allows writes again, whether the job succeeded or not. What fails now stays
+    /// recorded for the next run or for `jobs cancel`.
+    pub async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
+        let ends = (&*self.target.folder, &*self.source);
+        obligations::settle_after(outcome, self.session, ends, &self.source_guard).await
+    }
+
+    /// Removes the created collection if it is still empty, after a refusal.
+    pub async fn take_back(&self, refused: &Error) -> Result<()> {
+        self.target.take_back(refused).await?;
+        self.target.disclaim().await
+    }
+}

@@ -1,0 +1,114 @@
+//! Writes and deletes batches outside of the lanes. A repetition changes nothing, so they need no intent.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::member::{Definitions, Member};
+use crate::error::Result;
+use crate::job::{Bounds, Cursor, Lane};
+use crate::model::Key;
+use crate::pipe::{Masked, Nothing, Page, PropertiesOf, Reject, Sink};
+use crate::retry::Policy;
+use crate::weaviate::{CollectionEraser, CollectionSink, ReferenceSink};
+
+/// Reads changed objects and writes them, by the current definitions of both ends.
+pub(super) struct Copier {
+    pub comparison: Comparison,
+    objects: CollectionSink,
+    references: Option<ReferenceSink>,
+}
+
+/// The outcome of a batch.
+pub(super) struct Copied {
+    /// The objects that are complete in the target, with their update times in the source.
+    pub written: Vec<(Key, i64)>,
+    /// The objects that the target refused.
+    pub refused: Vec<Reject>,
+    /// The objects that were written without some of their references.
+    pub unlinked: Vec<Reject>,
+}
+
+impl Copier {
+    pub fn new(member: &Member<'_>, now: &Definitions, comparison: Comparison) -> Result<Self> {
+        let has_references =
+            !member.request.skip_references && !now.target.references()?.is_empty();
+        let references = has_references.then(|| member.reference_sink(&now.target));
+        Ok(Copier {
+            comparison,
+            objects: member.object_sink(&now.source, &now.target)?,
+            references: references.transpose()?,
+        })
+    }
+
+    /// Writes the current version of these objects, which must be sorted.
+    pub async fn copy(&self, keys: &[Key]) -> Result<Copied> {
+        let policy = &self.comparison.policy;
+        let page = self.comparison.read_source(keys).await?;
+        let mut written = page.times()?;
+        let refused = apply(policy, &self.objects, &page).await?;
+        let mut rejected: BTreeSet<&Key> = refused.iter().map(|it| &it.key).collect();
+        let unlinked = match &self.references {
+            Some(sink) => {
+                let stored = page.keys.iter().map(|key| !rejected.contains(key));
+                let objects = Arc::new(Masked(page.objects, PropertiesOf(stored.collect())));
+                apply(policy, sink, &Page { objects, ..page }).await?
+            }
+            None => Vec::new(),
+        };
+        rejected.extend(unlinked.iter().map(|it| &it.key));
+        written.retain(|(key, _)| !rejected.contains(key));
+        let written = written.into_iter().map(|(key, times)| (key, times.updated));
+        Ok(Copied {
+            written: written.collect(),
+            refused,
+            unlinked,
+        })
+    }
+
+    /// Deletes those of these objects that the source no longer has, or that no longer match the filter. Returns the
+    /// deleted ones.
+    pub async fn delete(&self, member: &Member<'_>, keys: &[Key]) -> Result<Vec<Key>> {
+        let target = &member.target;
+        let there = self.comparison.read_source(keys).await?;
+        // Without the source, every object would look deleted.
+        member.source_guard.check().await?;
+        target.guard.check().await?;
+        // An object that cannot be read still exists.
+        let unreadable = there.unreadable.iter().map(|object| &object.key);
+        let there: BTreeSet<&Key> = there.keys.iter().chain(unreadable).collect();
+        let gone = keys.iter().filter(|key| !there.contains(key));
+        let mut page = Page {
+            keys: gone.cloned().collect(),
+            unreadable: Vec::new(),
+            unselected: Vec::new(),
+            objects: Arc::new(Nothing),
+            end: Cursor::Start,
+            bytes: 0,
+            is_last: true,
+        };
+        if !page.keys.is_empty() {
+            let (client, name) = (target.client.clone(), target.name.clone());
+            let eraser = CollectionEraser::new(client, name, target.guard.clone());
+            let stuck = apply(&self.comparison.policy, &eraser, &page).await?;
+            page.keys
+                .retain(|key| stuck.iter().all(|it| it.key != *key));
+        }
+        Ok(page.keys)
+    }
+}
+
+/// Writes one batch, with retries. Returns the rejected objects.
+async fn apply<K: Sink>(policy: &Policy, sink: &K, page: &Page) -> Result<Vec<Reject>> {
+    let mut batch = sink.begin(&Lane::alone(Bounds::ALL_KEYS));
+    sink.append(&mut batch, page)?;
+    let mut tries = policy.tries("store a batch");
+    let applied = loop {
+        match sink.apply(&mut batch).await {
+            Ok(applied) => break applied,
+            Err(error) => tries.pause(error).await?,
+        }
+    };
+    policy.progress.touch();
+    Ok(applied.rejects)
+}

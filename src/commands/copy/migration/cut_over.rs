@@ -1,0 +1,358 @@
+//! `--block-writes`: copies the last changes while the source refuses writes, and switches the alias.
+//!
+//! A run may be killed at any point. The next one allows writes again and repeats the cut-over, unless the alias already
+//! leads to the target: then applications write there, and another pass would undo their changes. So the result of the
+//! last pass is recorded before an alias is switched. If only some aliases of a group were switched, the cut-over is
+//! repeated for the other collections.
+
+use std::time::{Duration, Instant};
+
+use crate::commands::copy::facts::{CutOver, MemberFacts};
+use crate::commands::copy::member::Member;
+use crate::commands::copy::migration::catch_up::{CatchUp, millis};
+use crate::commands::copy::migration::rounds::{Participant, Rounds};
+use crate::commands::copy::request::{block_writes, switches_aliases};
+use crate::commands::identity::replicas;
+use crate::commands::obligations;
+use crate::commands::obligations::blocked_writes::WriteBlock;
+use crate::error::{Error, Kind, Result};
+use crate::job::{Job, Verdict};
+use crate::journal::Note;
+use crate::model::CollectionName;
+use crate::retry::Policy;
+
+/// In the job's state: the result of the last pass, as JSON.
+const PASSED: Note<String> = Note::named("cut over");
+
+/// Ends with sources that accept writes again, whatever happens. Only after success they may stay blocked.
+pub(in crate::commands::copy) async fn cut_over(
+    job: &Job,
+    group: &mut [Participant<'_>],
+) -> Result<()> {
+    let Some(&(first, _)) = group.first() else {
+        return Ok(());
+    };
+    let Some(asked) = block_writes(&first.target.folder.state()?)? else {
+        return Ok(());
+    };
+    let outcome = move_the_rest(job, group, asked.at_most).await;
+    let stays = asked.stays
+        && outcome
+            .as_ref()
+            .is_ok_and(|all| all.iter().all(CutOver::is_complete));
+    let (ending, mut ended) = (Instant::now(), Ok(()));
+    for (member, _) in &*group {
+        ended = ended.and(match stays {
+            true => member.leave_blocked().await,
+            false => member.allow_writes().await,
+        });
+    }
+    let ending = millis(ending.elapsed());
+    let results = match (outcome, ended) {
+        (Err(error), Err(why)) => {
+            // The end of the run and the next run try it again.
+            first
+                .session
+                .warn(&format!("writes could not be allowed again: {why}"));
+            let sources = first.target.folder.state()?.spec.identity.source;
+            return Err(error.with_kept(format!("writes to `{sources}` are still blocked")));
+        }
+        (outcome, ended) => ended.and(outcome)?,
+    };
+    for ((member, facts), mut done) in group.iter_mut().zip(results) {
+        if done.blocked_ms > 0 {
+            done.blocked_ms += ending;
+        }
+        member.target.count_what_is_left().await?;
+        facts.cut_over(done);
+    }
+    Ok(())
+}
+
+/// Moves the collections that applications do not use at the target yet. Returns the results of all, in order.
+async fn move_the_rest(
+    job: &Job,
+    group: &[Participant<'_>],
+    at_most: Duration,
+) -> Result<Vec<CutOver>> {
+    let mut earlier = Vec::new();
+    for (member, facts) in group {
+        earlier.push(match member.alias_leads_to_target().await? {
+            true => member.last_result(facts)?,
+            false => None,
+        });
+    }
+    let has_moved = earlier.iter().any(Option::is_some);
+    let mut rounds = Rounds::default();
+    for ((member, facts), earlier) in group.iter().zip(&mut earlier) {
+        if has_moved && member.alias()?.is_none() {
+            // Applications reach it through the collections that have moved.
+            *earlier = member.last_result(facts)?;
+        }
+        if earlier.is_none() {
+            rounds.members.push(CatchUp::new(member, facts)?);
+        }
+    }
+    let mut moved = copy_last_changes(job, rounds, at_most).await?.into_iter();
+    let all = earlier
+        .into_iter()
+        .filter_map(|done| done.or_else(|| moved.next()));
+    Ok(all.collect())
+}
+
+/// Catches up, blocks writes, copies what is left, and switches the aliases if nothing is missing.
+async fn copy_last_changes(
+    job: &Job,
+    mut rounds: Rounds<'_>,
+    at_most: Duration,
+) -> Result<Vec<CutOver>> {
+    let members: Vec<&Member<'_>> = rounds.members.iter().map(|it| it.member).collect();
+    let Some(first) = members.first() else {
+        return Ok(Vec::new());
+    };
+    rounds.until_small().await?;
+    if rounds.took > at_most {
+        // The first round compares more than later ones.
+        rounds.run(false).await?;
+    }
+    if rounds.took > at_most {
+        return Err(too_slow(&format!(
+            "a pass over the changes takes {}",
+            words(rounds.took)
+        )));
+    }
+    if switches_aliases(&first.target.folder.state()?)
+        && rounds.members.iter().any(|it| it.is_stuck)
+    {
+        return compare_without_blocking(job, &rounds).await;
+    }
+    for member in &members {
+        member.prepare_for_applications().await?;
+    }
+    let source_time = first.source.server_time().await?.unwrap_or_default();
+    let target_time = first.target.client.server_time().await?.unwrap_or_default();
+    let began = Instant::now();
+    last_round(&members, &mut rounds, at_most).await?;
+    let mut results = Vec::new();
+    for passes in &mut rounds.members {
+        passes.left.uncounted = passes.member.uncounted()?;
+        results.push(CutOver {
+            caught_up: passes.result(),
+            changes: passes.left,
+            is_switched: None,
+            blocked_ms: millis(began.elapsed()),
+            source_time,
+            target_time,
+        });
+    }
+    switch_if_complete(&members, &mut results).await?;
+    let blocked_ms = millis(began.elapsed());
+    Ok(results
+        .into_iter()
+        .map(|done| CutOver { blocked_ms, ..done })
+        .collect())
+}
+
+/// No alias will be switched, so there is no reason to block writes.
+async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<CutOver>> {
+    let mut results = Vec::new();
+    for passes in &rounds.members {
+        let mut facts = passes.facts.clone();
+        facts.catch_up(passes.result());
+        results.push(CutOver {
+            changes: passes.member.compare(job, &facts).await?,
+            caught_up: passes.result(),
+            is_switched: passes.member.alias()?.map(|_| false),
+            ..CutOver::default()
+        });
+    }
+    Ok(results)
+}
+
+/// Blocks writes and copies what is left. If writes were accepted in the meantime, starts again, as long as there is time.
+async fn last_round(
+    members: &[&Member<'_>],
+    rounds: &mut Rounds<'_>,
+    at_most: Duration,
+) -> Result<()> {
+    let deadline = tokio::time::Instant::now() + at_most;
+    loop {
+        for member in members {
+            // Not limited in time: a request that is given up could still block a shard later.
+            member
+                .write_block()
+                .block(&member.policy_for(at_most))
+                .await?;
+        }
+        let Ok(handled) = tokio::time::timeout_at(deadline, rounds.run(true)).await else {
+            return Err(too_slow(&format!(
+                "the last changes were not copied within {}",
+                words(at_most)
+            )));
+        };
+        handled?;
+        let mut is_exact = true;
+        for member in members {
+            is_exact &= member.is_still_blocked(&member.policy_for(at_most)).await?;
+        }
+        if is_exact {
+            return Ok(());
+        }
+    }
+}
+
+/// Switches the aliases after the results of the last pass are recorded.
+async fn switch_if_complete(members: &[&Member<'_>], results: &mut [CutOver]) -> Result<()> {
+    let is_complete = results.iter().all(CutOver::is_complete);
+    for (member, done) in members.iter().zip(results) {
+        done.is_switched = member.alias()?.map(|_| is_complete);
+        if is_complete {
+            member.record(done)?;
+        }
+    }
+    if is_complete {
+        for member in members {
+            member.switch_alias().await?;
+        }
+    }
+    Ok(())
+}
+
+/// Without `--block-writes`: points the aliases at the targets, unless something is missing in one of them.
+pub(in crate::commands::copy) async fn switch_aliases(group: &mut [Participant<'_>]) -> Result<()> {
+    let mut is_complete = true;
+    for (member, facts) in &*group {
+        let changes = facts.changes()?;
+        is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
+        if member.is_to_be_verified()? {
+            is_complete &= facts.verification()?.verdict == Verdict::Complete;
+        }
+    }
+    for (member, facts) in group {
+        if is_complete {
+            member.switch_alias().await?;
+        }
+        if member.alias()?.is_some() {
+            facts.switch(is_complete);
+        }
+    }
+    Ok(())
+}
+
+impl Member<'_> {
+    fn policy_for(&self, at_most: Duration) -> Policy {
+        Policy {
+            patience: Some(at_most),
+            ..self.session.context().policy.apart()
+        }
+    }
+
+    /// Checks both ends and restores the settings of the target, which applications may use in a moment.
+    async fn prepare_for_applications(&self) -> Result<()> {
+        let target = &self.target;
+        self.source_guard.check().await?;
+        target.guard.check().await?;
+        replicas::keep(self.session, &self.source, &target.folder)?;
+        replicas::keep(self.session, &target.client, &target.folder)?;
+        obligations::settle(self.session, &target.folder, &target.client, &target.name).await
+    }
+
+    async fn is_still_blocked(&self, policy: &Policy) -> Result<bool> {
+        let block = self.write_block();
+        let ready = policy.run("check the shards", || block.ready()).await?;
+        if let Some(shard) = ready.first() {
+            self.session.warn(&format!(
+                "shard `{shard}` of `{}` accepted writes in the meantime, for example because the server was restarted; writes are blocked again and the last changes are copied once more",
+                self.request.collection
+            ));
+        }
+        Ok(ready.is_empty())
+    }
+
+    fn write_block(&self) -> WriteBlock<'_> {
+        WriteBlock {
+            session: self.session,
+            client: &self.source,
+            folder: &self.target.folder,
+            name: &self.request.collection,
+        }
+    }
+
+    async fn allow_writes(&self) -> Result<()> {
+        let (folder, guard) = (&self.target.folder, &self.source_guard);
+        obligations::settle_if_same(self.session, folder, &self.source, guard).await
+    }
+
+    /// For `--leave-blocked`. An earlier run may have allowed writes again.
+    async fn leave_blocked(&self) -> Result<()> {
+        let block = self.write_block();
+        block.block(&self.session.context().policy).await?;
+        block.stay()
+    }
+
+    /// The result of an earlier attempt that has switched an alias.
+    fn last_result(&self, facts: &MemberFacts) -> Result<Option<CutOver>> {
+        let state = self.target.folder.state()?;
+
+        let Some(passed) = PASSED.of_member(self.number).of(&state)? else {
+            // A run without --block-writes may have switched it after its comparison.
+            return Ok(facts.changes().ok().map(|changes| CutOver {
+                caught_up: facts.caught_up().cloned().unwrap_or_default(),
+                changes: *changes,
+                is_switched: Some(true),
+                ..CutOver::default()
+            }));
+        };
+        let passed = serde_json::from_str(&passed).map_err(|cause| {
+            let what = format!("job {} has no readable result of its last pass", state.job);
+            Error::new(Kind::JournalDamaged, what).with_cause(cause)
+        })?;
+        Ok(Some(passed))
+    }
+
+    async fn alias_leads_to_target(&self) -> Result<bool> {
+        let Some(alias) = self.alias()? else {
+            return Ok(false);
+        };
+        // The server writes aliases like names of collections.
+        let alias = CollectionName::parse(&alias)?;
+        let aliases = self.target.client.aliases(&self.target.name).await?;
+        Ok(aliases.iter().any(|name| name == alias.as_str()))
+    }
+
+    /// Records the result of the last pass.
+    fn record(&self, done: &CutOver) -> Result<()> {
+        let text = serde_json::to_string(done).map_err(|cause| {
+            Error::new(Kind::Failed, "cannot record the result of the last pass").with_cause(cause)
+        })?;
+        let folder = &self.target.folder;
+        folder.update_state(|state| PASSED.of_member(self.number).set(state, &text))?;
+        Ok(())
+    }
+
+    /// Points the alias at the target, if there is one.
+    async fn switch_alias(&self) -> Result<()> {
+        let Some(alias) = self.alias()? else {
+            return Ok(());
+        };
+        self.target.guard.check().await?;
+        let (client, name) = (&self.target.client, &self.target.name);
+        let policy = self.session.context().policy;
+        let switch = || client.point_alias(&alias, name);
+        match policy.run("switch the alias", switch).await {
+            // Only the reply may be lost.
+            Err(error) if !self.alias_leads_to_target().await.unwrap_or(false) => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn too_slow(what: &str) -> Error {
+    Error::new(Kind::Exhausted, format!("{what}, and --block-writes-at-most does not allow that"))
+        .with_kept("the source accepts writes, and no alias was changed")
+        .with_hint("run the command again with --resume and a higher --block-writes-at-most, or when applications write less")
+}
+
+fn words(time: Duration) -> humantime::FormattedDuration {
+    humantime::format_duration(Duration::from_millis(millis(time)))
+}

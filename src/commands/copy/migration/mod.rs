@@ -1,0 +1,12 @@
+//! Moves collections while applications write to them: `--catch-up`, `--block-writes` and `--switch-alias`.
+//!
+//! The collections of a group move together. Their changes are copied in rounds, their writes are blocked at the same
+//! time, and aliases are switched only if every collection is complete.
+
+mod batch;
+mod catch_up;
+mod cut_over;
+mod rounds;
+
+pub(super) use cut_over::{cut_over, switch_aliases};
+pub(super) use rounds::{Participant, catch_up};

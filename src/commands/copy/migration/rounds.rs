@@ -1,0 +1,75 @@
+//! Runs the passes of `--catch-up` over all collections of a group.
+
+use std::time::{Duration, Instant};
+
+use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::member::Member;
+use crate::commands::copy::migration::catch_up::CatchUp;
+use crate::error::Result;
+
+/// A round with at most this many changes is small: the next one would find about as many.
+const SMALL: u64 = 50;
+/// The maximum number of rounds, for a source that changes as fast as it is copied.
+const MAX_ROUNDS: u64 = 100;
+
+/// A collection that takes part in a stage, with its results.
+pub(in crate::commands::copy) type Participant<'a> = (&'a Member<'a>, &'a mut MemberFacts);
+
+/// Copies what was changed until little is left.
+pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -> Result<()> {
+    let mut rounds = Rounds::default();
+    for (member, facts) in &*group {
+        rounds.members.push(CatchUp::new(member, facts)?);
+    }
+    rounds.until_small().await?;
+    let results: Vec<_> = rounds.members.iter().map(CatchUp::result).collect();
+    for ((_, facts), done) in group.iter_mut().zip(results) {
+        facts.catch_up(done);
+    }
+    Ok(())
+}
+
+/// A round is one pass over each collection.
+#[derive(Default)]
+pub(super) struct Rounds<'a> {
+    pub members: Vec<CatchUp<'a>>,
+    /// How long the last round took.
+    pub took: Duration,
+}
+
+impl Rounds<'_> {
+    /// Runs rounds until one is small or no smaller than the one before.
+    pub async fn until_small(&mut self) -> Result<()> {
+        let mut before = u64::MAX;
+        for _ in 0..MAX_ROUNDS {
+            let handled = self.run(false).await?;
+            if handled <= SMALL || handled >= before {
+                break;
+            }
+            before = handled;
+        }
+        Ok(())
+    }
+
+    /// Runs one round and returns the number of handled objects.
+    pub async fn run(&mut self, writes_blocked: bool) -> Result<u64> {
+        let began = Instant::now();
+        for member in &mut self.members {
+            member.pass(writes_blocked).await?;
+        }
+        // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
+        let mut before = usize::MAX;
+        while self.rejected() < before {
+            before = self.rejected();
+            for member in &mut self.members {
+                member.retry_rejected().await?;
+            }
+        }
+        self.took = began.elapsed();
+        Ok(self.members.iter_mut().map(CatchUp::end_pass).sum())
+    }
+
+    fn rejected(&self) -> usize {
+        self.members.iter().map(CatchUp::rejected).sum()
+    }
+}
