@@ -11,8 +11,10 @@ use serde_json::Value;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition};
 
-/// The version of the archive format that is written and read.
+/// The version of the archive format for files and folders.
 pub const VERSION: &str = "1.0";
+/// The version of a document that was written to a pipe: its header lacks what is known only at the end.
+const STREAMED: &str = "1.1";
 
 /// Whether an archive has objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,6 +119,8 @@ pub struct Header {
     pub finished: Option<Timestamp>,
     /// How often it was resumed.
     pub resumed: u32,
+    /// True for a document of version 1.1, which has `object_count` and `finished` in its trailer.
+    pub is_streamed: bool,
     /// The definition.
     pub definition: Definition,
 }
@@ -134,6 +138,7 @@ impl Header {
             started: Timestamp::from_second(started.as_second()).unwrap_or(started),
             finished: None,
             resumed: 0,
+            is_streamed: false,
             definition,
         })
     }
@@ -148,6 +153,7 @@ impl Header {
             object_count,
             finished: None,
             resumed: 0,
+            is_streamed: false,
             ..self.clone()
         }
     }
@@ -165,25 +171,34 @@ impl Header {
             Some(time) => quoted(&spell(time)),
             None => "null".to_owned(),
         };
+        let count = match (self.is_streamed, self.contents) {
+            (true, Contents::Full) => String::new(),
+            _ => format!(r#""object_count":{:<20},"#, self.object_count),
+        };
+        let resumed = self.resumed;
+        let end = match self.is_streamed {
+            true => r#""sealed":"trailer""#.to_owned(),
+            false => format!(
+                r#""finished":{finished:<22},"resumed":{resumed:<10},"sealed":{is_sealed:<5}"#
+            ),
+        };
         // Serialising strings cannot fail.
         let options = serde_json::to_string(&self.options).unwrap_or_default();
         format!(
             concat!(
-                r#"{{"version":{},"timestamp":{},"collection":{},"weaviate_version":{},"type":"{}","object_count":{:<20},"#,
-                r#""batch_size":{},"options":{},"started":{},"finished":{:<22},"resumed":{:<10},"sealed":{:<5}}}"#
+                r#"{{"version":{},"timestamp":{},"collection":{},"weaviate_version":{},"type":"{}",{}"#,
+                r#""batch_size":{},"options":{},"started":{},{}}}"#
             ),
-            quoted(VERSION),
+            quoted(if self.is_streamed { STREAMED } else { VERSION }),
             quoted(&spell(&self.started)),
             quoted(self.collection.as_str()),
             quoted(&self.weaviate_version),
             self.contents.name(),
-            self.object_count,
+            count,
             self.batch_size,
             options,
             quoted(&spell(&self.started)),
-            finished,
-            self.resumed,
-            is_sealed,
+            end,
         )
     }
 
@@ -221,6 +236,7 @@ impl Header {
             started,
             finished: time("finished")?,
             resumed: u32::try_from(number("resumed")).unwrap_or(0),
+            is_streamed: text("version") == Some(STREAMED),
             definition,
         })
     }
@@ -276,6 +292,7 @@ impl Header {
             started,
             finished: text("finished").and_then(|time| parse_time(time).ok()),
             resumed: 0,
+            is_streamed: false,
             definition,
         })
     }
@@ -311,11 +328,11 @@ pub(crate) fn unpatch(bytes: &mut [u8]) {
 fn check_version(metadata: &Value) -> Result<()> {
     match metadata.get("version") {
         None => Ok(()),
-        Some(Value::String(version)) if version == VERSION => Ok(()),
+        Some(Value::String(version)) if version == VERSION || version == STREAMED => Ok(()),
         Some(version) => Err(Error::new(
             Kind::Incompatible,
             format!(
-                "the archive has version `{}`; this program reads version {VERSION}",
+                "the archive has version `{}`; this program reads versions {VERSION} and {STREAMED}",
                 bare(version)
             ),
         )
@@ -367,7 +384,7 @@ fn parse_time(text: &str) -> Result<Timestamp> {
         })
 }
 
-fn spell(time: &Timestamp) -> String {
+pub(super) fn spell(time: &Timestamp) -> String {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 

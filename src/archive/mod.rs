@@ -8,7 +8,7 @@
 //! reads every byte. Documents of other programs can be read, but not written. This module knows neither servers nor
 //! journals.
 //!
-//! The format version is 1.0; other versions are refused by name.
+//! The format version is 1.0, and 1.1 for a [`StreamedDocument`]; other versions are refused by name.
 
 mod ends;
 mod formats;
@@ -31,6 +31,7 @@ pub use ends::source::ArchiveSource;
 pub use formats::Format;
 pub use header::{Contents, Header, Options, VERSION};
 pub use layout::Sealed;
+pub use layout::document::stream::StreamedDocument;
 pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
 pub use reseal::reseal;

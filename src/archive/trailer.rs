@@ -78,6 +78,9 @@ pub struct Trailer {
     /// Why the archive may lack further objects, one sentence each; not in older archives.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<String>,
+    /// The end of the backup; only in documents of version 1.1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished: Option<String>,
     /// Checksums and counts.
     pub integrity: Integrity,
 }
@@ -240,6 +243,7 @@ impl Trailer {
             notes: ending.notes.clone(),
             lost: ending.lost,
             doubts: ending.doubts.clone(),
+            finished: None,
             integrity: Integrity {
                 version: 1,
                 rejected: 0,
@@ -316,6 +320,14 @@ impl Trailer {
             .frames
             .iter()
             .fold(0, |sum, frame| sum.saturating_add(frame.count))
+    }
+}
+
+/// Adds to the header of a streamed document what only its trailer says.
+pub(super) fn complete_header(header: &mut Header, trailer: &Trailer) {
+    header.finished = trailer.finished.as_ref().and_then(|time| time.parse().ok());
+    if header.contents == Contents::Full {
+        header.object_count = trailer.object_count;
     }
 }
 

@@ -1,9 +1,9 @@
 //! Archives from standard input and for standard output.
 //!
-//! Both lie in the state directory on their way: an archive is read several times, and a pipe must never carry half of
-//! one that ends without an error.
+//! An archive from standard input is copied into the state directory, because it is read several times. An archive for
+//! standard output is streamed; the state directory holds only what is needed to check it.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -62,11 +62,11 @@ fn copy(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
     Ok(hasher.finalize())
 }
 
-/// Passes a finished archive on, such as to standard output. The backup is done when the last byte was accepted.
+/// Passes the bytes of an archive on, such as to standard output. The backup is done when the last byte was accepted.
 #[derive(Clone)]
 pub struct Delivery(Arc<Deliver>);
 
-type Deliver = dyn Fn(&Path) -> Result<()> + Send + Sync;
+type Deliver = dyn Fn(&[u8]) -> io::Result<()> + Send + Sync;
 
 impl std::fmt::Debug for Delivery {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -75,20 +75,24 @@ impl std::fmt::Debug for Delivery {
 }
 
 impl Delivery {
-    /// `deliver` gets the path of the archive. It blocks while its reader is slow.
-    pub fn by(deliver: impl Fn(&Path) -> Result<()> + Send + Sync + 'static) -> Self {
+    /// `deliver` gets the next bytes. It blocks while its reader is slow.
+    pub fn by(deliver: impl Fn(&[u8]) -> io::Result<()> + Send + Sync + 'static) -> Self {
         Delivery(Arc::new(deliver))
     }
 
-    /// Delivers the archive at `path`.
-    pub(super) async fn make(&self, path: PathBuf) -> Result<()> {
+    /// Delivers the next bytes.
+    pub(super) async fn send(&self, bytes: Vec<u8>) -> Result<()> {
         let deliver = self.0.clone();
-        let made = tokio::task::spawn_blocking(move || deliver(&path)).await;
-        made.map_err(|cause| Error::new(Kind::Failed, "a thread has failed").with_cause(cause))?
+        let sent = tokio::task::spawn_blocking(move || deliver(&bytes)).await;
+        sent.unwrap_or_else(|cause| Err(io::Error::other(cause)))
+            .map_err(|cause| {
+                Error::new(Kind::Failed, "cannot write the archive to standard output")
+                    .with_cause(cause)
+            })
     }
 }
 
-/// A new folder for an archive that goes to standard output. A dry run only gets its name.
+/// A new folder for the working files of an archive that goes to standard output. A dry run only gets its name.
 pub fn outgoing(session: &Session) -> Result<PathBuf> {
     let name = format!("out-{}", JobId::random());
     if session.is_dry_run {
@@ -97,18 +101,6 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
     let folder = folder(session)?.join(name);
     disk::make_folders(&folder).doing(|| format!("cannot create `{}`", folder.display()))?;
     Ok(folder)
-}
-
-/// Copies an archive to `output`.
-pub fn send(archive: &Path, output: &mut dyn Write) -> Result<()> {
-    let sent = File::open(archive).and_then(|mut file| io::copy(&mut file, output));
-    let sent = sent.and_then(|_| output.flush());
-    sent.map_err(|cause| {
-        Error::new(Kind::Failed, "cannot write the archive to standard output")
-            .with_cause(cause)
-            .with_kept("nothing; the reader got only a part of the archive")
-            .with_hint("run the command again, or write to a folder with --output")
-    })
 }
 
 /// Deletes the folder of an archive, unless a job can still be resumed with it.

@@ -2,7 +2,9 @@
 
 use std::fs::File;
 use std::process::Stdio;
+use std::time::Duration;
 
+use elysiactl::sandbox::{Fault, Rule, When};
 use support::program::{Moment, World, start};
 
 fn piped(world: &World, words: &str, output: &str) -> support::program::Ended {
@@ -28,8 +30,8 @@ fn left(world: &World) -> usize {
 #[test]
 fn a_collection_goes_through_a_pipe_and_comes_back() {
     let world = World::with(230);
-    for flags in ["", "-z", "--compression zstd"] {
-        let words = format!("col backup Article -o - --verify {flags}");
+    for flags in ["", "-z --verify", "--compression zstd", "--compression lz4"] {
+        let words = format!("col backup Article -o - {flags}");
         piped(&world, &words, "piped").with(0);
         assert_eq!(left(&world), 0);
         restored(&world, "col restore - --name Copy --verify", "piped").with(0);
@@ -172,4 +174,79 @@ fn what_does_not_fit_through_a_pipe_is_refused() {
     assert_ne!(ended.code, Some(0), "{ended:#?}");
     assert!(ended.stderr.contains("error: "), "{ended:#?}");
     assert_eq!(left(&world), 0);
+}
+
+/// A collection whose document has several frames.
+fn large() -> World {
+    let world = World::with(0);
+    world.store().fill("Article", 500, 1_024, 1);
+    world
+}
+
+const STREAM: &str = "col backup Article -o - --batch-size 50 --workers 1";
+const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=50");
+
+#[test]
+fn objects_reach_the_reader_before_the_collection_is_read() {
+    let world = large();
+    let output = world.path().join("piped");
+    let mut command = world.command(STREAM);
+    command.stdout(File::create(&output).unwrap());
+    let (arrived, arrival) = std::sync::mpsc::channel();
+    world.at_request(9, PAGES, move || arrived.send(()).unwrap());
+    let stall = Rule::new(PAGES.0, PAGES.1, When::Nth(9..=9), Fault::Stall(None));
+    world.sandbox.faults().add(stall);
+    let mut child = command.spawn().unwrap();
+    arrival.recv_timeout(Duration::from_secs(120)).unwrap();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    world.sandbox.faults().clear();
+    assert!(output.metadata().unwrap().len() > 1 << 20);
+    world.run("col restore ./piped --name Copy").with(13);
+    world.run("col verify ./piped --salvage saved").with(3);
+    let job = world.unfinished().unwrap();
+    world.run(&format!("jobs resume {job}")).with(2);
+    world.run(&format!("jobs cancel {job}")).with(0);
+}
+
+#[test]
+fn a_streamed_document_has_its_count_at_the_end_and_tells_of_changes() {
+    let world = large();
+    let store = world.store().clone();
+    world.at_request(9, PAGES, move || store.fill("Article", 20, 1_024, 2));
+    piped(&world, STREAM, "piped").with(0);
+    let text = std::fs::read_to_string(world.path().join("piped")).unwrap();
+    let document: serde_json::Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(document["metadata"]["version"], "1.1");
+    assert_eq!(document["metadata"].get("object_count"), None);
+    let count = document["objects"].as_array().unwrap().len();
+    assert_eq!(document["object_count"], count);
+    let note = format!(
+        "not in the archive: {} objects added while the backup ran",
+        520 - count
+    );
+    assert_eq!(document["notes"][0], note);
+}
+
+#[test]
+fn every_changed_byte_and_every_cut_of_a_streamed_document_is_noticed() {
+    let world = World::with(2);
+    piped(&world, STREAM, "piped").with(0);
+    let path = world.path().join("piped");
+    let whole = std::fs::read(&path).unwrap();
+    for at in 0..whole.len() {
+        let mut changed = whole.clone();
+        changed[at] ^= 1;
+        for bytes in [&changed[..], &whole[..at]] {
+            std::fs::remove_file(&path).unwrap();
+            std::fs::write(&path, bytes).unwrap();
+            assert!(elysiactl::archive::verify(&path).is_err(), "byte {at}");
+        }
+    }
+    let edited = String::from_utf8(whole)
+        .unwrap()
+        .replace(r#""title":""#, r#""title":"x"#);
+    std::fs::write(&path, edited).unwrap();
+    world.run("col verify ./piped --reseal").with(0);
+    world.run("col restore ./piped --name Copy").with(0);
 }

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::archive::layout::document::stream::StreamedDocument;
 use crate::archive::layout::{Encoder, Placed, UnitWriter};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Both, Digester, Shape, Tallies};
@@ -143,6 +144,15 @@ impl ArchiveSink {
             idle: Mutex::default(),
             is_poisoned: AtomicBool::new(false),
         })
+    }
+
+    /// The sink of a document for a pipe.
+    pub fn streaming(document: &Arc<StreamedDocument>) -> Result<Self> {
+        ArchiveSink::new(
+            Box::new(document.clone()),
+            &document.header.definition,
+            &SinkOptions::default(),
+        )
     }
 
     fn new_encoder(&self) -> Result<Box<dyn Encoder>> {

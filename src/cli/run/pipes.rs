@@ -1,6 +1,6 @@
 //! `-` as an archive: standard input and output.
 
-use std::io::IsTerminal as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::PathBuf;
 
@@ -95,5 +95,9 @@ impl Run {
 
 /// Writes an archive to standard output.
 pub(super) fn to_output() -> Delivery {
-    Delivery::by(|path| pipes::send(path, &mut std::io::stdout().lock()))
+    Delivery::by(|bytes| {
+        let mut output = std::io::stdout().lock();
+        output.write_all(bytes)?;
+        output.flush()
+    })
 }

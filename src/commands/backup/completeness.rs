@@ -125,7 +125,8 @@ impl Backup<'_> {
     /// Objects that were missing temporarily, for example because a node was down, are found when everything is read
     /// again. If objects are missing a second time, the archive records their number.
     fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
-        if lost == 0 || READ_AGAIN.is_in(&self.state) {
+        // What was sent to a pipe cannot be taken back.
+        if lost == 0 || self.request.delivery.is_some() || READ_AGAIN.is_in(&self.state) {
             return Ok(());
         }
         self.folder

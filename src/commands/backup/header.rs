@@ -1,18 +1,22 @@
 //! The archive of a backup, from the choice of its name to its publication.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 
-use crate::archive::{Contents, Ending, Header, SinkOptions, UnfinishedArchive};
+use crate::archive::{Contents, Ending, Format, Header, SinkOptions, UnfinishedArchive};
 use crate::commands::backup::completeness::{notes, unlisted_objects};
 use crate::commands::backup::facts::{BackupFacts, Created};
 use crate::commands::backup::job::Backup;
+use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{CLUSTER, SERVER_VERSION};
 use crate::commands::identity::replicas;
 use crate::commands::reconcile::Census;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
 use crate::engine;
 use crate::error::{Error, Kind, Result};
-use crate::job::Job;
+use crate::format::Codec;
+use crate::job::{Job, Verdict};
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::TenantState;
 
@@ -24,7 +28,11 @@ impl Backup<'_> {
     fn new_archive(&self) -> Result<UnfinishedArchive> {
         let state = self.folder.state()?;
         let header = self.header(state.started_at()?)?;
-        let (format, codec) = (self.request.format, self.request.codec);
+        let (format, codec) = match self.request.delivery {
+            // Only this job reads it.
+            Some(_) => (Format::Jsonl, Codec::Zstd),
+            None => (self.request.format, self.request.codec),
+        };
         let draft = UnfinishedArchive::new(self.storage.clone(), header, format, codec);
         for number in 1..=MOST_IN_A_SECOND {
             let draft = draft.clone().numbered(number);
@@ -155,8 +163,44 @@ impl Backup<'_> {
         let ending = self.ending(job, facts, census)?;
         let with_digest = self.sink_options().with_digest;
         let archive = self.unfinished_archive(facts)?;
-        archive.seal(&job.receipts_in_order(), &ending, with_digest)?;
+        let local = self.stream.get().map(|stream| stream.local_receipts.lock());
+        let receipts = match &local {
+            Some(local) => {
+                let mut receipts: Vec<_> = local.iter().collect();
+                receipts.sort_by_key(|receipt| (receipt.lane, receipt.seq));
+                receipts
+            }
+            None => job.receipts_in_order(),
+        };
+        archive.seal(&receipts, &ending, with_digest)?;
         Ok(())
+    }
+
+    /// The document for the reader, if the request has one. `header` is that of the local archive.
+    pub(super) fn open_stream(&self, header: &Header) -> Option<&Arc<Stream>> {
+        let delivery = self.request.delivery.clone()?;
+        Some(
+            self.stream
+                .get_or_init(|| Arc::new(Stream::new(header, self.request.codec, delivery))),
+        )
+    }
+
+    /// Sends the end of the document. No file beside it can tell of a failed verification, so the document does.
+    pub(super) async fn deliver(&self, job: &Job, facts: &BackupFacts) -> Result<()> {
+        let mut ending = self.ending(job, facts, Some(facts.compared()?.census))?;
+        if facts
+            .verification()
+            .is_ok_and(|found| found.verdict == Verdict::Different)
+        {
+            ending
+                .doubts
+                .push("the archive differed from the collection when it was verified".to_owned());
+        }
+        let stream = self
+            .stream
+            .get()
+            .ok_or_else(|| Error::new(Kind::Failed, "the output was not opened"))?;
+        stream.finish(&job.receipts_in_order(), &ending).await
     }
 
     pub(super) fn publish(&self, facts: &BackupFacts) -> Result<()> {

@@ -1,11 +1,11 @@
 //! The state of a running backup, and the source that reads its collection.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 use crate::archive::{Archive, Selection};
-use crate::commands::backup::facts::BackupFacts;
 use crate::commands::backup::lease::Lease;
+use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{BackupRequest, archive_name};
 use crate::commands::backups::record;
 use crate::commands::identity::Guard;
@@ -37,6 +37,8 @@ pub(super) struct Backup<'a> {
     pub(super) folder: Arc<JobFolder>,
     pub(super) state: State,
     pub(super) resumed: u32,
+    /// Set once the document for a pipe is started.
+    pub(super) stream: OnceLock<Arc<Stream>>,
 }
 
 impl Backup<'_> {
@@ -75,18 +77,6 @@ impl Backup<'_> {
             self.session.warn(&why);
         }
         Ok(())
-    }
-
-    /// Passes the finished archive on, if the request says to whom.
-    pub(super) async fn deliver(&self, facts: &BackupFacts) -> Result<()> {
-        match &self.request.delivery {
-            Some(delivery) => {
-                delivery
-                    .make(self.storage.path(&facts.created()?.archive))
-                    .await
-            }
-            None => Ok(()),
-        }
     }
 
     /// The source that reads the collection and activates inactive tenants while it reads them.
@@ -129,11 +119,11 @@ impl Backup<'_> {
             Err(_) if summary.verdict == Verdict::Different => return Ok(()),
             archive => archive?,
         };
-        let account = Account {
-            archive: &archive,
-            selection: &Selection::default(),
-            left_out: summary.notes.clone(),
-        };
+        let all = Selection::default();
+        let mut account = Account::of(&archive, &all, summary.notes.clone());
+        if let Some((trailer, seal)) = self.stream.get().and_then(|stream| stream.sealed.get()) {
+            (account.trailer, account.seal) = (Some(trailer), seal);
+        }
         report::complete(&self.folder, &account)
     }
 }

@@ -12,11 +12,12 @@ mod lease;
 mod next_backup;
 mod plan;
 mod request;
+mod stream;
 mod verb;
 
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use claim::{Earlier, claim, look_for_earlier};
 
@@ -97,7 +98,7 @@ pub struct BackupRequest {
     pub labels: Labels,
     /// Set to block writes while the collection is read.
     pub block_writes: Option<BlockedUntil>,
-    /// Who gets the finished archive, if it is not kept at the destination.
+    /// Who gets the archive as a stream. The destination is then only a folder for working files.
     pub delivery: Option<Delivery>,
     /// The number of archives that the caller keeps after the backup. The job records it for a resume.
     pub keep_last: Option<NonZeroU32>,
@@ -261,6 +262,7 @@ async fn run_one(
         seen,
         selection,
         unselected: Arc::default(),
+        stream: OnceLock::new(),
         session,
     };
     let outcome = session
@@ -289,10 +291,7 @@ async fn run_one(
     let summary = match outcome {
         Ok(summary) => summary,
         Err(error) if is_lacking(&folder, &error)? => return Ok(Ended::Lacking(error)),
-        Err(error) if request.delivery.is_some() && error.kind() == Kind::Failed => {
-            close_failed(&folder)?;
-            return Err(error);
-        }
+        Err(error) if request.delivery.is_some() => return Err(close_failed(&folder, error)?),
         Err(error) => return Err(session.forget_refused(folder, error, discard)),
     };
     ended?;
@@ -312,12 +311,15 @@ fn is_lacking(folder: &JobFolder, error: &Error) -> Result<bool> {
 }
 
 /// Closes a job whose archive could not be delivered: its reader is gone, so nobody can resume it.
-fn close_failed(folder: &JobFolder) -> Result<()> {
+fn close_failed(folder: &JobFolder, error: Error) -> Result<Error> {
     folder.update_state(|state| {
         state.is_done = true;
-        state.exit_code = Some(Kind::Failed.exit_code());
+        state.exit_code = Some(error.kind().exit_code());
     })?;
-    folder.delete_journal()
+    folder.delete_journal()?;
+    Ok(error
+        .with_kept("nothing; the reader got at most a part of the archive")
+        .with_hint("run the command again, or write to a folder with --output"))
 }
 
 /// The name of the job's archive at its destination.

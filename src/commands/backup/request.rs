@@ -13,7 +13,7 @@ use crate::commands::session::{Outcome, Session};
 use crate::commands::source::Inactive;
 use crate::commands::subset::Subset;
 use crate::commands::{lookup, obligations};
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, State};
@@ -27,6 +27,9 @@ const READERS: &str = "readers";
 /// The setting of a backup that blocks writes.
 const WRITES: &str = "writes";
 
+/// The setting of a backup to a pipe.
+const OUTPUT: &str = "output";
+
 const TAGS: &str = "tags";
 const NOTE: &str = "note";
 const CLUSTER: &str = "cluster label";
@@ -39,6 +42,7 @@ pub(super) fn identity(request: &BackupRequest) -> Result<Identity> {
     let group = (READERS.to_owned(), "group".to_owned());
     let readers = request.is_group_readable.then_some(group);
     let blocked = (WRITES.to_owned(), "blocked".to_owned());
+    let piped = (OUTPUT.to_owned(), "pipe".to_owned());
     let identity = Identity {
         tenants: request.tenants.clone(),
         with_data: request.with_data,
@@ -50,6 +54,7 @@ pub(super) fn identity(request: &BackupRequest) -> Result<Identity> {
             .setting()
             .into_iter()
             .chain(readers)
+            .chain(request.delivery.as_ref().map(|_| piped))
             .chain(request.block_writes.map(|_| blocked))
             .chain(request.labels.settings())
             .collect(),
@@ -118,6 +123,22 @@ pub(in crate::commands) async fn resume(
     state: &State,
     connection: &Connection,
 ) -> Result<Outcome> {
+    if state
+        .spec
+        .identity
+        .settings
+        .iter()
+        .any(|(name, _)| name == OUTPUT)
+    {
+        let id = &state.job;
+        return Err(Error::new(
+            Kind::Usage,
+            format!("job {id} wrote to standard output and cannot be resumed"),
+        )
+        .with_hint(format!(
+            "run `elysiactl jobs cancel {id}`, then start the backup again"
+        )));
+    }
     let request = request(session, state, connection)?;
     backup_and_follow(session, &request, Follow::Never).await
 }

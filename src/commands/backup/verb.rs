@@ -3,6 +3,7 @@
 use crate::commands::backup::completeness::{notes, unlisted_aliases, unlisted_objects};
 use crate::commands::backup::facts::{BackupFacts, Stage};
 use crate::commands::backup::job::Backup;
+use crate::commands::backup::stream::StreamSink;
 use crate::commands::identity::replicas;
 use crate::commands::verify::stage;
 use crate::count::counted;
@@ -55,7 +56,7 @@ impl Verb for Backup<'_> {
             Stage::SealAgain => self.seal(job, &facts, Some(facts.compared()?.census))?,
             Stage::Publish => self.publish(&facts)?,
             Stage::Verify => facts.verify(self.verify(&facts).await?),
-            Stage::Deliver => self.deliver(&facts).await?,
+            Stage::Deliver => self.deliver(job, &facts).await?,
         }
         Ok(facts)
     }
@@ -74,7 +75,11 @@ impl Verb for Backup<'_> {
         source.count_read(&job.receipts_in_order());
         let unfinished = self.unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
-        Ok(Ends::new(source, sink).expecting(Some(facts.created()?.counted)))
+        let ends = match self.open_stream(unfinished.header()) {
+            Some(stream) => Ends::new(source, StreamSink::new(stream, sink, self.request.verify)?),
+            None => Ends::new(source, sink),
+        };
+        Ok(ends.expecting(Some(facts.created()?.counted)))
     }
 
     fn summary(&self, job: &Job, facts: &BackupFacts) -> Result<Summary> {

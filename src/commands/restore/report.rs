@@ -164,11 +164,8 @@ impl Member<'_> {
     pub(super) fn complete_report(&self, notes: &[String]) -> Result<()> {
         let folder = &self.target.folder;
         stage::complete_report(folder)?;
-        let account = Account {
-            archive: &self.archive,
-            selection: &selection(&self.request, &self.archive, &self.target.definition)?,
-            left_out: notes.to_vec(),
-        };
+        let selection = selection(&self.request, &self.archive, &self.target.definition)?;
+        let account = Account::of(&self.archive, &selection, notes.to_vec());
         report::complete(folder, &account)
     }
 

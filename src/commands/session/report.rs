@@ -5,7 +5,7 @@ use std::io::BufRead;
 
 use serde_json::{Value, json};
 
-use crate::archive::{Archive, Selection};
+use crate::archive::{Archive, Selection, Trailer};
 use crate::commands::session::rejects::{SameReason, by_reason};
 use crate::engine::Memory;
 use crate::error::{Error, IoContext, Kind, Result};
@@ -18,11 +18,26 @@ const SHOWN: usize = 10;
 
 /// What a job adds to its report about one archive.
 pub(in crate::commands) struct Account<'a> {
-    pub archive: &'a Archive,
+    /// The table of contents; `None` for files of other programs.
+    pub trailer: Option<&'a Trailer>,
+    pub seal: &'a str,
+    pub objects: u64,
     /// The part of the archive that the job moved.
     pub selection: &'a Selection,
     /// One sentence each.
     pub left_out: Vec<String>,
+}
+
+impl<'a> Account<'a> {
+    pub fn of(archive: &'a Archive, selection: &'a Selection, left_out: Vec<String>) -> Self {
+        Account {
+            trailer: archive.trailer(),
+            seal: archive.hash(),
+            objects: archive.object_count(),
+            selection,
+            left_out,
+        }
+    }
 }
 
 /// The rejected objects of a job, counted.
@@ -75,7 +90,7 @@ pub(in crate::commands) fn complete(folder: &JobFolder, account: &Account<'_>) -
     let mut report: Value = serde_json::from_str(&text)
         .map_err(|cause| Error::new(Kind::Failed, "the report is damaged").with_cause(cause))?;
     let rejects = Rejects::read(folder)?;
-    let integrity = account.archive.trailer().map(|trailer| &trailer.integrity);
+    let integrity = account.trailer.map(|trailer| &trailer.integrity);
     set_member(&mut report, &["tenants"], tenants(account, &rejects))?;
     let by_reason: Vec<Value> = by_reason(folder, None)?
         .iter()
@@ -85,10 +100,10 @@ pub(in crate::commands) fn complete(folder: &JobFolder, account: &Account<'_>) -
     set_member(&mut report, &["rejects"], told)?;
     set_member(&mut report, &["not_restored"], not_restored(account))?;
     let archive = json!({
-        "objects": account.archive.object_count(),
+        "objects": account.objects,
         "unreadable": integrity.map(|integrity| integrity.rejected),
         "digest": integrity.and_then(|integrity| integrity.digest),
-        "seal": account.archive.hash(),
+        "seal": account.seal,
     });
     set_member(&mut report, &["archive"], archive)?;
     folder.write_report(&format!("{report:#}\n"))
@@ -96,7 +111,7 @@ pub(in crate::commands) fn complete(folder: &JobFolder, account: &Account<'_>) -
 
 /// The objects of each tenant in the archive with their digest, and the number of rejects; null without tenants.
 fn tenants(account: &Account<'_>, rejects: &Rejects) -> Value {
-    let Some(trailer) = account.archive.trailer() else {
+    let Some(trailer) = account.trailer else {
         return Value::Null;
     };
     let held: BTreeMap<&str, _> = trailer

@@ -61,14 +61,19 @@ impl Appender {
     }
 }
 
+/// An encoder for frames with a separator in front.
+pub(super) fn frame_encoder(class: &str, codec: Codec) -> Result<Box<dyn Encoder>> {
+    Ok(Box::new(LineEncoder::new(
+        LineEncoder::of_array(class),
+        codec,
+        codec.stored(SEPARATOR),
+        Limit::Text(FRAME_TEXT),
+    )?))
+}
+
 impl UnitWriter for Appender {
     fn encoder(&self, _: u64) -> Result<Box<dyn Encoder>> {
-        Ok(Box::new(LineEncoder::new(
-            LineEncoder::of_array(&self.class),
-            self.codec,
-            self.codec.stored(SEPARATOR),
-            Limit::Text(FRAME_TEXT),
-        )?))
+        frame_encoder(&self.class, self.codec)
     }
 
     /// The first frame has no separator in front.

@@ -3,6 +3,7 @@
 mod appender;
 pub(in crate::archive) mod bytes;
 mod contiguity;
+pub(in crate::archive) mod stream;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use super::lines::LineReader;
 use super::sealed_units::{Decode, SealedUnits};
 use super::{End, Found, Layout, Location, Sealed, UnitWriter};
 use crate::archive::header::Header;
-use crate::archive::trailer::{Frame, Trailer, broken_seal, check_counts, hex};
+use crate::archive::trailer::{Frame, Trailer, broken_seal, check_counts, complete_header, hex};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, SEPARATOR};
 use crate::job::Receipt;
@@ -113,11 +114,15 @@ impl Layout for Document {
 
 /// Opens a document that starts like one of ours; otherwise `None`.
 pub(in crate::archive) fn find(at: &Location) -> Result<Option<Found>> {
-    let Some(opening) = read_opening(&*at.storage, &at.key)? else {
+    let Some(mut opening) = read_opening(&*at.storage, &at.key)? else {
         return Ok(None);
     };
     let handle = at.storage.read(&at.key)?;
     let closing = read_closing(&*handle, &opening)?;
+    if opening.header.is_streamed {
+        complete_header(&mut opening.header, &closing.trailer);
+        opening.is_sealed = true;
+    }
     check_counts(&opening.header, opening.is_sealed, &closing.trailer)?;
     let trailer = Arc::new(closing.trailer);
     let codec = opening.codec;

@@ -1,0 +1,132 @@
+//! `-o -`: sends each batch to the reader at once.
+//!
+//! What was sent cannot be read back, so the job also writes an ordinary archive in the state directory. It holds only ids
+//! and times, for the check that no object is missing; with `--verify` it holds everything. The end of the document is sent
+//! after these checks. Such a job cannot be resumed.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::archive::{ArchiveSink, Batch, Ending, Header, StreamedDocument, Trailer};
+use crate::commands::pipes::Delivery;
+use crate::error::Result;
+use crate::format::Codec;
+use crate::job::{Lane, Receipt};
+use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Sink};
+use crate::sync::Mutex;
+
+/// The document of a running backup, and its reader.
+pub(super) struct Stream {
+    document: Arc<StreamedDocument>,
+    /// Locked while a batch is added and sent, so that the reader gets the frames in order.
+    delivery: tokio::sync::Mutex<Delivery>,
+    /// The receipts of the local archive. The journal has those of the document.
+    pub local_receipts: Mutex<Vec<Receipt>>,
+    /// The table of contents and the seal, once they were sent.
+    pub sealed: OnceLock<(Trailer, String)>,
+}
+
+impl Stream {
+    pub fn new(header: &Header, codec: Codec, delivery: Delivery) -> Self {
+        Stream {
+            document: Arc::new(StreamedDocument::new(header, codec)),
+            delivery: delivery.into(),
+            local_receipts: Mutex::default(),
+            sealed: OnceLock::new(),
+        }
+    }
+
+    /// Sends the end of the document.
+    pub async fn finish(&self, receipts: &[&Receipt], ending: &Ending) -> Result<()> {
+        let delivery = self.delivery.lock().await;
+        let sealed = self.document.seal(receipts, ending)?;
+        delivery.send(self.document.take()).await?;
+        self.sealed.get_or_init(|| sealed);
+        Ok(())
+    }
+}
+
+/// Writes each batch to the document and to the local archive.
+pub(super) struct StreamSink {
+    stream: Arc<Stream>,
+    sent: ArchiveSink,
+    local: ArchiveSink,
+    keeps: Contents,
+}
+
+/// Shows the properties and vectors of objects, or only their ids and times.
+#[derive(Clone, Copy)]
+struct Contents(bool);
+
+impl Mask for Contents {
+    fn shows_property(&self, _: usize, _: &str) -> bool {
+        self.0
+    }
+
+    fn shows_vector(&self, _: usize, _: &str) -> bool {
+        self.0
+    }
+}
+
+pub(super) struct StreamBatch {
+    sent: Batch,
+    /// `None` once it is written.
+    local: Option<Batch>,
+}
+
+impl StreamSink {
+    /// Without `keeps_contents`, the local archive gets only ids and times.
+    pub fn new(stream: &Arc<Stream>, local: ArchiveSink, keeps_contents: bool) -> Result<Self> {
+        Ok(StreamSink {
+            stream: stream.clone(),
+            sent: ArchiveSink::streaming(&stream.document)?,
+            local,
+            keeps: Contents(keeps_contents),
+        })
+    }
+}
+
+impl Sink for StreamSink {
+    type Batch = StreamBatch;
+    const NEEDS_INTENT: bool = false;
+
+    fn begin(&self, lane: &Lane) -> StreamBatch {
+        StreamBatch {
+            sent: self.sent.begin(lane),
+            local: Some(self.local.begin(lane)),
+        }
+    }
+
+    fn append(&self, batch: &mut StreamBatch, page: &Page) -> Result<Appetite> {
+        if let Some(local) = &mut batch.local {
+            let objects = Arc::new(Masked(page.objects.clone(), self.keeps));
+            self.local.append(
+                local,
+                &Page {
+                    objects,
+                    ..page.clone()
+                },
+            )?;
+        }
+        self.sent.append(&mut batch.sent, page)
+    }
+
+    async fn apply(&self, batch: &mut StreamBatch) -> Result<Applied> {
+        if let Some(local) = &mut batch.local {
+            let receipt = self.local.apply(local).await?.receipt;
+            self.stream.local_receipts.lock().push(receipt);
+            batch.local = None;
+        }
+        let delivery = self.stream.delivery.lock().await;
+        let applied = self.sent.apply(&mut batch.sent).await?;
+        delivery.send(self.stream.document.take()).await?;
+        Ok(applied)
+    }
+
+    fn origin(&self) -> Option<u64> {
+        self.sent.origin()
+    }
+
+    fn barrier(&self) -> Result<()> {
+        self.local.barrier()
+    }
+}
