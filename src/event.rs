@@ -107,6 +107,9 @@ pub struct Load {
 /// An event of a run.
 #[derive(Debug)]
 pub enum Event<'a> {
+    /// Jobs run in parallel, and the next events belong to this slot. Within a slot, jobs follow each other. Events before
+    /// the first one belong to slot 0.
+    Slot(usize),
     /// The plan is complete.
     Planned(&'a Plan),
     /// A job is resumed with other settings: name, previous value, new value.

@@ -247,6 +247,19 @@ pub struct Tuning {
     pub part_bytes: Option<u64>,
 }
 
+impl Tuning {
+    /// The settings for each of this number of parallel jobs, which share the limits of rate and memory.
+    pub fn shared_by(&self, jobs: usize) -> Tuning {
+        let share = |rate: f64| rate / jobs.max(1) as f64;
+        Tuning {
+            objects_per_second: self.objects_per_second.map(share),
+            bytes_per_second: self.bytes_per_second.map(share),
+            max_memory: self.max_memory / jobs.max(1) as u64,
+            ..self.clone()
+        }
+    }
+}
+
 impl Default for Tuning {
     fn default() -> Self {
         Tuning {

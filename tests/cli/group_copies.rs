@@ -152,7 +152,11 @@ fn a_refused_collection_stops_only_those_that_refer_to_it() {
         "POST",
         "/v1/schema/Book2/tenants",
         When::Always,
-        Fault::status(422),
+        Fault::Status {
+            status: 422,
+            retry_after: None,
+            body: r#"{"error":[{"message":"no"}]}"#.to_owned(),
+        },
     );
     world.sandbox.faults().add(refusal);
     let ended = world.run("col copy * --to : --name-suffix 2").with(7);

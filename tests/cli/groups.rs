@@ -298,3 +298,28 @@ fn cancelling_a_group_removes_no_protected_collection() {
     assert!(ended.stderr.contains("protected"), "{ended:#?}");
     assert!(world.store().definition("City_SYSTEM").is_some());
 }
+
+#[test]
+fn parallel_backups_do_not_wait_for_each_other_and_are_reported_apart() {
+    let world = World::with(230);
+    world.store().fill("Author", 30, 4, 1);
+    world.store().fill("City", 7, 4, 1);
+    let words = "col backup --all -o out --parallel-collections 2 --batch-size 40 --json --metrics-file ./m.prom --report html";
+    let running = world.start_held(words, 2, PAGES);
+    running.says("done: backup of `City`: 7 objects");
+    world.sandbox.faults().clear();
+    let summary = running.wait().with(0).json().pop().unwrap();
+    let metrics = std::fs::read_to_string(world.path().join("m.prom")).unwrap();
+    for (name, count) in [("Article", 230), ("Author", 30), ("City", 7)] {
+        let mut jobs = summary["jobs"].as_array().unwrap().iter();
+        assert_eq!(
+            jobs.find(|job| job["subject"] == name).unwrap()["objects_done"],
+            count
+        );
+        assert!(
+            metrics.contains(&format!("collection=\"{name}\"}} {count}\n")),
+            "{metrics}"
+        );
+    }
+    assert_eq!(summary["report_files"].as_array().unwrap().len(), 3);
+}

@@ -119,6 +119,9 @@ pub struct BackupArgs {
     /// Let the group of the files read the archive: modes 0640 and 0750 instead of 0600 and 0700
     #[arg(long)]
     pub group_readable: bool,
+    /// Back up this many collections at the same time; they share --max-memory and --rate
+    #[arg(long, value_name = "N", default_value = "1", value_parser = values::at_least_one)]
+    pub parallel_collections: NonZeroU32,
     /// Stop at the first collection that fails
     #[arg(long)]
     pub fail_fast: bool,

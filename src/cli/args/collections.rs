@@ -233,6 +233,11 @@ impl ColCommand {
         }
     }
 
+    /// True if several jobs may run at the same time.
+    pub fn is_parallel(&self) -> bool {
+        matches!(self, ColCommand::Backup(args) if args.parallel_collections.get() > 1)
+    }
+
     /// The collections as typed, for a command that runs jobs.
     pub fn typed_names(&self) -> Vec<String> {
         match self {

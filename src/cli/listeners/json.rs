@@ -14,7 +14,7 @@ use crate::cli::listeners::shapes::{
     Difference, ErrorBody, Field, JobReport, Line, PlanBody, RejectBody, RetryBody, SummaryBody,
     seconds, status,
 };
-use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS};
+use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::causes;
 use crate::error::{Error, Result};
@@ -37,7 +37,7 @@ pub struct JsonLines {
 
 #[derive(Default)]
 struct Progress {
-    run: RunState,
+    runs: Slots<RunState>,
     last_status: Option<Duration>,
     jobs: Vec<JobReport>,
     rejects: u64,
@@ -78,7 +78,7 @@ impl JsonLines {
         let job = members.remove("job");
         let job = match &job {
             Some(job) => job.as_str(),
-            None => progress.run.job.as_ref().map(|job| job.as_str()),
+            None => progress.runs.current().job.as_ref().map(|job| job.as_str()),
         };
         self.write_of(kind, job, members)
     }
@@ -108,12 +108,16 @@ impl JsonLines {
             return Ok(());
         }
         progress.last_status = Some(now);
-        self.write("status", &progress.run, status(&progress.run, now))
+        self.write(
+            "status",
+            progress.runs.current(),
+            status(progress.runs.current(), now),
+        )
     }
 
     fn tell(&self, event: &Event<'_>, progress: &mut Progress, now: Duration) -> Result<()> {
         match event {
-            Event::Planned(plan) => self.plan(&progress.run, plan),
+            Event::Planned(plan) => self.plan(progress.runs.current(), plan),
             Event::Retry {
                 doing,
                 error,
@@ -121,7 +125,7 @@ impl JsonLines {
                 delay,
             } => self.write(
                 "retry",
-                &progress.run,
+                progress.runs.current(),
                 RetryBody {
                     doing,
                     error: error.message(),
@@ -129,8 +133,12 @@ impl JsonLines {
                     delay_seconds: seconds(*delay),
                 },
             ),
-            Event::Reject { key, reason } if progress.run.rejects <= SHOWN_REJECTS => {
-                self.write("reject", &progress.run, RejectBody { key, reason })
+            Event::Reject { key, reason } if progress.runs.current().rejects <= SHOWN_REJECTS => {
+                self.write(
+                    "reject",
+                    progress.runs.current(),
+                    RejectBody { key, reason },
+                )
             }
             Event::Started { .. }
             | Event::Stage { .. }
@@ -163,10 +171,11 @@ pub(super) fn status_line(run: &RunState, clock: &Clock) -> Result<String> {
 
 impl Progress {
     fn update(&mut self, event: &Event<'_>, now: Duration) {
-        if matches!(event, Event::Started { .. }) {
-            self.close_job();
+        let run = self.runs.of(event);
+        if matches!(event, Event::Started { .. }) && run.job.is_some() {
+            self.jobs.push(JobReport::of(run));
         }
-        self.run.update(event, now);
+        run.update(event, now);
         match event {
             Event::Reject { .. } => self.rejects += 1,
             Event::Warning(text) if self.warnings.len() < KEPT_WARNINGS => {
@@ -179,10 +188,9 @@ impl Progress {
         }
     }
 
-    fn close_job(&mut self) {
-        if self.run.job.is_some() {
-            self.jobs.push(JobReport::of(&self.run));
-        }
+    fn close_jobs(&mut self) {
+        let started = self.runs.all().iter().filter(|run| run.job.is_some());
+        self.jobs.extend(started.map(JobReport::of));
     }
 }
 
@@ -199,7 +207,7 @@ impl Reporter for JsonLines {
 impl Listener for JsonLines {
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         let mut progress = self.progress();
-        progress.close_job();
+        progress.close_jobs();
         let error = ending.error.map(|error| ErrorBody {
             exit_code: ExitCode::from(error).0,
             message: error.message(),
@@ -209,7 +217,7 @@ impl Listener for JsonLines {
             differences: &progress.differences,
         });
         if let Some(body) = &error {
-            self.write("error", &progress.run, body)?;
+            self.write("error", progress.runs.current(), body)?;
         }
         let body = SummaryBody {
             exit_code: ending.code.0,
@@ -224,7 +232,7 @@ impl Listener for JsonLines {
             warnings: &progress.warnings,
             seconds: seconds(self.clock.elapsed()),
         };
-        self.write("summary", &progress.run, body)
+        self.write("summary", progress.runs.current(), body)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cli::listeners::{Detail, Ending, Listener, RunState};
+use crate::cli::listeners::{Detail, Ending, Listener, RunState, Slots};
 use crate::cli::output::{Clock, Out};
 use crate::count::counted;
 use crate::error::Result;
@@ -18,7 +18,7 @@ pub struct Lines {
     clock: Clock,
     detail: Detail,
     shows_progress: bool,
-    state: Mutex<Progress>,
+    state: Mutex<Slots<Progress>>,
 }
 
 #[derive(Default)]
@@ -76,10 +76,11 @@ fn started(run: &RunState) -> String {
 impl Reporter for Lines {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
-        let mut state = self.state.lock();
+        let mut slots = self.state.lock();
+        let state = slots.of(event);
         state.run.update(event, now);
         if self.shows_progress
-            && let Some(line) = self.progress(event, &mut state, now)
+            && let Some(line) = self.progress(event, state, now)
         {
             self.out.line(&line);
         }
@@ -92,7 +93,7 @@ impl Reporter for Lines {
 impl Listener for Lines {
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         let state = self.state.lock();
-        for line in self.detail.final_lines(ending, &state.run) {
+        for line in self.detail.final_lines(ending, &state.current().run) {
             self.out.line(&line);
         }
         Ok(())

@@ -16,7 +16,7 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS};
+use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
 use crate::cli::output::Clock;
 use crate::cli::render::{causes, clean};
 use crate::error::{IoContext, Kind, Result};
@@ -37,7 +37,7 @@ pub enum LogFormat {
 pub struct Log {
     dispatch: Dispatch,
     clock: Clock,
-    run: Mutex<RunState>,
+    run: Mutex<Slots<RunState>>,
 }
 
 impl Log {
@@ -121,12 +121,13 @@ impl FormatTime for Time {
 
 impl Reporter for Log {
     fn event(&self, event: &Event<'_>) {
-        let mut run = self.run.lock();
+        let mut slots = self.run.lock();
+        let run = slots.of(event);
         run.update(event, self.clock.elapsed());
         let job = run.job.as_ref().map_or("-", |job| job.as_str());
         self.within(|| {
-            write_milestone(event, &run, job);
-            write_trouble(event, &run, job);
+            write_milestone(event, run, job);
+            write_trouble(event, run, job);
             write_batch(event, job);
         });
     }

@@ -11,6 +11,7 @@ mod progress_file;
 mod quiet;
 mod run_state;
 mod shapes;
+mod slots;
 mod terminal;
 mod words;
 
@@ -21,6 +22,7 @@ pub use metrics::Metrics;
 pub use progress_file::ProgressFile;
 pub use quiet::Quiet;
 pub use run_state::{RunState, Speed};
+pub use slots::Slots;
 pub use terminal::{Drawing, Terminal};
 pub use words::{Detail, SHOWN_REJECTS, load_of, progress_of};
 

@@ -7,7 +7,7 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use crate::cli::listeners::json::status_line;
-use crate::cli::listeners::{Ending, Listener, RunState};
+use crate::cli::listeners::{Ending, Listener, RunState, Slots};
 use crate::cli::output::Clock;
 use crate::error::Result;
 use crate::event::{Event, Reporter};
@@ -27,7 +27,7 @@ pub struct ProgressFile {
 struct Progress {
     jobs: StateDir,
     clock: Clock,
-    run: Mutex<RunState>,
+    run: Mutex<Slots<RunState>>,
 }
 
 impl ProgressFile {
@@ -60,16 +60,12 @@ impl ProgressFile {
 impl Progress {
     /// Writes the file while a job runs. Its state has the result.
     fn write(&self) {
-        let (job, line) = {
-            let run = self.run.lock();
-            match (&run.job, &run.summary) {
-                (Some(job), None) => (job.clone(), status_line(&run, &self.clock)),
-                _ => return,
+        let runs = self.run.lock().all().to_vec();
+        for run in runs.iter().filter(|run| run.summary.is_none()) {
+            if let (Some(job), Ok(line)) = (&run.job, status_line(run, &self.clock)) {
+                // Only for information, and the next write may succeed.
+                let _ = self.jobs.write_progress(job, line.as_bytes());
             }
-        };
-        if let Ok(line) = line {
-            // Only for information, and the next write may succeed.
-            let _ = self.jobs.write_progress(&job, line.as_bytes());
         }
     }
 }
@@ -77,7 +73,7 @@ impl Progress {
 impl Reporter for ProgressFile {
     fn event(&self, event: &Event<'_>) {
         let now = self.progress.clock.elapsed();
-        self.progress.run.lock().update(event, now);
+        self.progress.run.lock().of(event).update(event, now);
         if matches!(event, Event::Started { .. }) {
             self.progress.write();
         }

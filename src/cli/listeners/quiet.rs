@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::cli::exit::ExitCode;
-use crate::cli::listeners::{Detail, Ending, Listener, RunState};
+use crate::cli::listeners::{Detail, Ending, Listener, RunState, Slots};
 use crate::cli::output::{Clock, Out};
 use crate::count::counted;
 use crate::error::Result;
@@ -23,7 +23,7 @@ pub struct Quiet {
 
 #[derive(Default)]
 struct Held {
-    run: RunState,
+    runs: Slots<RunState>,
     lines: VecDeque<String>,
     dropped: u64,
 }
@@ -58,8 +58,9 @@ impl Reporter for Quiet {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
         let mut held = self.held.lock();
-        held.run.update(event, now);
-        for line in self.detail.tell(event, &held.run, now) {
+        let run = held.runs.of(event);
+        run.update(event, now);
+        for line in self.detail.tell(event, run, now) {
             held.keep(line);
         }
     }
@@ -78,7 +79,7 @@ impl Listener for Quiet {
         }
         for line in lines
             .into_iter()
-            .chain(self.detail.final_lines(ending, &held.run))
+            .chain(self.detail.final_lines(ending, held.runs.current()))
         {
             self.out.line(&line);
         }

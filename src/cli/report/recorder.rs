@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
+use crate::cli::listeners::Slots;
 use crate::cli::output::Clock;
 use crate::cli::report::history::{Ended, History, RunRecord, Shown};
 use crate::cli::report::page::{self, Facts};
@@ -24,7 +25,7 @@ const SAVE_EVERY: i64 = 2_000;
 pub struct Recorder {
     jobs: StateDir,
     clock: Clock,
-    recording: Mutex<Recording>,
+    recording: Mutex<Slots<Recording>>,
 }
 
 struct Recording {
@@ -37,7 +38,7 @@ struct Recording {
     job: Option<JobId>,
     is_finished: bool,
     saved: i64,
-    /// All jobs of the process, in order.
+    /// All jobs of this slot, in order.
     all: Vec<JobId>,
 }
 
@@ -107,7 +108,7 @@ impl Recorder {
         Recorder {
             jobs,
             clock,
-            recording: Mutex::new(Recording::starting(now)),
+            recording: Mutex::new(Slots::starting_with(Recording::starting(now))),
         }
     }
 
@@ -156,15 +157,19 @@ impl Recorder {
     /// because the server refused them before anything was done, have none.
     pub fn write(&self, error: Option<&Error>) -> Vec<Result<String>> {
         let now = self.clock.time().as_millisecond();
-        let mut recording = self.recording.lock();
-        self.save(&mut recording, now);
+        let (mut slots, mut all) = (self.recording.lock(), Vec::new());
+        for recording in slots.all() {
+            self.save(recording, now);
+            all.extend(recording.all.iter().cloned());
+        }
         let listed = match self.jobs.jobs() {
             Ok(listed) => listed,
             Err(error) => return vec![Err(error)],
         };
-        let is_ours = |id: &JobId| recording.all.contains(id);
+        let is_ours = |id: &JobId| all.contains(id);
         let states = listed.into_iter().filter(|job| is_ours(&job.id));
-        let last = recording.all.last();
+        // Of parallel jobs, any may have caused the error. Each has recorded its own.
+        let last = all.last().filter(|_| slots.all().len() == 1);
         let written = states.map(|job| {
             let error = error.filter(|_| last == Some(&job.id));
             self.write_page(&job.state?, error)
@@ -225,9 +230,10 @@ fn ending(state: &State, started: i64, error: Option<&Error>) -> Option<Ended> {
 impl Reporter for Recorder {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.time().as_millisecond();
-        let mut recording = self.recording.lock();
+        let mut slots = self.recording.lock();
+        let recording = slots.of_or_else(event, || Recording::starting(now));
         if recording.is_of_next(event) {
-            self.save(&mut recording, now);
+            self.save(recording, now);
             let all = std::mem::take(&mut recording.all);
             let plans = std::mem::take(&mut recording.plans);
             *recording = Recording {
@@ -237,11 +243,11 @@ impl Reporter for Recorder {
             };
         }
         if let Event::Started { job, kept, .. } = event {
-            self.begin(&mut recording, job, kept.accepted + kept.rejected);
+            self.begin(recording, job, kept.accepted + kept.rejected);
         }
         recording.update(event, now);
         if now - recording.saved >= SAVE_EVERY {
-            self.save(&mut recording, now);
+            self.save(recording, now);
         }
     }
 }

@@ -1,7 +1,10 @@
 //! `col …`.
 
+use std::collections::VecDeque;
 use std::path::Path;
+use std::sync::Arc;
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use serde_json::{Value, json};
 
 use super::super::args::backup::{BackupArgs, Compression, Format as FormatArg};
@@ -15,6 +18,7 @@ use super::ends::{copy, diff, verify};
 use super::several::{Choice, Several, choose, complete_archive, is_meant};
 use super::{Done, Run, pipes, restore};
 use crate::archive::Format;
+use crate::cli::screen::Slot;
 use crate::commands::{
     self, BackupRequest, BlockedUntil, ClearInactive, ClearMethod, ClearRequest, Inactive, Labels,
     Outcome, Session, Subset, Unfinished,
@@ -23,6 +27,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::format::Codec;
 use crate::model::CollectionName;
+use crate::retry::Policy;
 
 pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
     match command {
@@ -61,41 +66,35 @@ async fn backup(run: &Run, args: &BackupArgs) -> Result<Done> {
         false => args.folder()?,
     };
     let (format, codec) = layout(args)?;
-    let (mut all, mut made) = (Several::default(), Vec::new());
-    for name in &names {
-        let request = BackupRequest {
-            connection: connection.clone(),
-            collection: name.clone(),
-            group: if names.len() > 1 {
-                names.clone()
-            } else {
-                Vec::new()
-            },
-            destination: destination.clone(),
-            format,
-            codec,
-            with_data: !args.schema_only,
-            verify: args.verify,
-            with_vectors: !args.skip_vectors,
-            tenants: args.tenants.clone(),
-            inactive: match (args.activate_tenants, args.skip_inactive) {
-                (true, _) => Inactive::Activate,
-                (false, true) => Inactive::Skip,
-                (false, false) => Inactive::Refuse,
-            },
-            subset: args.subset.subset(),
-            is_group_readable: args.group_readable,
-            labels: labels(args),
-            block_writes: args.block_writes.then_some(BlockedUntil::Read),
-            delivery: args.is_piped().then(pipes::to_output),
-            keep_last: args.keep_last,
-        };
-        let outcome = commands::backup(&session, &request).await;
-        made.extend(outcome.iter().filter_map(complete_archive));
-        if !all.add(run, name.as_str(), outcome, args.fail_fast) {
-            break;
-        }
-    }
+    let request = |name: &CollectionName| BackupRequest {
+        connection: connection.clone(),
+        collection: name.clone(),
+        group: if names.len() > 1 {
+            names.clone()
+        } else {
+            Vec::new()
+        },
+        destination: destination.clone(),
+        format,
+        codec,
+        with_data: !args.schema_only,
+        verify: args.verify,
+        with_vectors: !args.skip_vectors,
+        tenants: args.tenants.clone(),
+        inactive: match (args.activate_tenants, args.skip_inactive) {
+            (true, _) => Inactive::Activate,
+            (false, true) => Inactive::Skip,
+            (false, false) => Inactive::Refuse,
+        },
+        subset: args.subset.subset(),
+        is_group_readable: args.group_readable,
+        labels: labels(args),
+        block_writes: args.block_writes.then_some(BlockedUntil::Read),
+        delivery: args.is_piped().then(pipes::to_output),
+        keep_last: args.keep_last,
+    };
+    let (mut all, made) =
+        back_up_all(run, &session, args, names.iter().map(request).collect()).await;
     if args.is_piped() {
         run.release(destination).await?;
         return Ok(Done {
@@ -106,6 +105,43 @@ async fn backup(run: &Run, args: &BackupArgs) -> Result<Done> {
     run.prune_after(&session, (destination, args.keep_last), made, &mut all)
         .await;
     Ok(all.done())
+}
+
+/// Runs one job for each collection, some at the same time. Also returns the names of the complete archives.
+async fn back_up_all(
+    run: &Run,
+    session: &Session,
+    args: &BackupArgs,
+    mut waiting: VecDeque<BackupRequest>,
+) -> (Several, Vec<String>) {
+    let slots = waiting.len().min(args.parallel_collections.get() as usize);
+    let back_up = async |slot: usize, request: BackupRequest| {
+        let session = Session {
+            reporter: Arc::new(Slot(run.screen.clone(), slot)),
+            // The progress of one job must not make another one retry for ever.
+            policy: Policy {
+                progress: Default::default(),
+                ..session.policy.clone()
+            },
+            tuning: session.tuning.shared_by(slots),
+            ..session.clone()
+        };
+        let outcome = Box::pin(commands::backup(&session, &request)).await;
+        (slot, request.collection, outcome)
+    };
+    let first = waiting.drain(..slots).enumerate();
+    let mut running: FuturesUnordered<_> = first
+        .map(|(slot, request)| back_up(slot, request))
+        .collect();
+    let (mut all, mut made) = (Several::default(), Vec::new());
+    while let Some((slot, name, outcome)) = running.next().await {
+        made.extend(outcome.iter().filter_map(complete_archive));
+        if !all.add(run, name.as_str(), outcome, args.fail_fast) {
+            waiting.clear();
+        }
+        running.extend(waiting.pop_front().map(|request| back_up(slot, request)));
+    }
+    (all, made)
 }
 
 fn labels(args: &BackupArgs) -> Labels {

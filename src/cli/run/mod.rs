@@ -117,7 +117,12 @@ fn print_text(text: &str, code: ExitCode) -> ExitCode {
 fn run_invocation(invocation: Invocation, environment: Environment) -> ExitCode {
     let settings = invocation.cli.output.settings(invocation.is_dry_run());
     let color = settings.color;
-    let mut screen = match Screen::open(settings.clone(), Streams::of_process(color)) {
+    let mut streams = Streams::of_process(color);
+    // A progress bar shows one job.
+    streams
+        .terminal
+        .take_if(|_| matches!(&invocation.cli.command, Command::Col(it) if it.is_parallel()));
+    let mut screen = match Screen::open(settings.clone(), streams) {
         Ok(screen) => screen,
         Err(error) => return end_early(settings, Streams::of_process(color), &error),
     };

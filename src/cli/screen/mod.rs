@@ -6,13 +6,15 @@ mod streams;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use indicatif::ProgressDrawTarget;
 use serde_json::Value;
 
 use crate::cli::exit::ExitCode;
-use crate::cli::listeners::{Drawing, Ending, JsonLines, Lines, Listener, Log, Quiet, Terminal};
+use crate::cli::listeners::{
+    Drawing, Ending, JsonLines, Lines, Listener, Log, Quiet, Slots, Terminal,
+};
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::{clean, print_archive, render_error, render_plan};
 use crate::cli::report::Recorder;
@@ -34,7 +36,9 @@ pub struct Screen {
     stdout: Out,
     stderr: Out,
     settings: Settings,
-    job: Mutex<Option<String>>,
+    job: Mutex<Slots<Option<String>>>,
+    /// The slot of the last event of a parallel job. Locked while the listeners hear such an event.
+    slot: Mutex<usize>,
     with_rejects: Mutex<Vec<JobId>>,
     /// The origins of server addresses, by the plan's field with the address.
     origins: Mutex<BTreeMap<String, String>>,
@@ -78,6 +82,7 @@ impl Screen {
             stderr,
             settings,
             job: Mutex::default(),
+            slot: Mutex::default(),
             with_rejects: Mutex::default(),
             origins: Mutex::default(),
             warnings: Mutex::default(),
@@ -142,13 +147,15 @@ impl Screen {
         plan
     }
 
-    /// The current job, if it is not finished.
+    /// A job that is not finished, if any.
     pub fn job(&self) -> Option<String> {
-        self.job.lock().clone()
+        self.job.lock().all().iter().flatten().next().cloned()
     }
 
     fn note_job(&self, event: &Event<'_>) {
-        let job = match event {
+        let mut slots = self.job.lock();
+        let current = slots.of(event);
+        *current = match event {
             Event::Started { job, .. } => Some(job.to_string()),
             Event::Finished { job, summary } => {
                 if summary.tally.rejected > 0 {
@@ -158,7 +165,6 @@ impl Screen {
             }
             _ => return,
         };
-        *self.job.lock() = job;
     }
 
     /// The log, to install it for the traces of other modules.
@@ -270,6 +276,20 @@ fn people(
             },
         )),
         _ => Box::new(Lines::new(stderr.clone(), clock, verbosity, !settings.json)),
+    }
+}
+
+/// The reporter of one of the jobs that run in parallel.
+pub struct Slot(pub Arc<Screen>, pub usize);
+
+impl Reporter for Slot {
+    fn event(&self, event: &Event<'_>) {
+        let Slot(screen, slot) = self;
+        let mut current = screen.slot.lock();
+        if std::mem::replace(&mut *current, *slot) != *slot {
+            screen.event(&Event::Slot(*slot));
+        }
+        screen.event(event);
     }
 }
 

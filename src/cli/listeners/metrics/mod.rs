@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cli::exit::ExitCode;
-use crate::cli::listeners::{Ending, Listener};
+use crate::cli::listeners::{Ending, Listener, Slots};
 use crate::cli::output::Clock;
 use crate::error::Result;
 use crate::event::{Event, Reporter};
@@ -27,7 +27,7 @@ use textfile::TextFile;
 pub struct Metrics {
     clock: Clock,
     numbers: Arc<Numbers>,
-    current: Mutex<Current>,
+    current: Mutex<Slots<Current>>,
     file: Option<TextFile>,
     server: Option<Server>,
 }
@@ -37,7 +37,7 @@ pub struct Metrics {
 struct Current {
     /// Empty while no job runs.
     labels: Labels,
-    /// The number of jobs in this run of the program.
+    /// The number of jobs in this slot so far.
     jobs: usize,
     /// When the last batch of a lane was written. It is not committed yet.
     written: HashMap<LaneId, Duration>,
@@ -89,7 +89,8 @@ impl Metrics {
 impl Reporter for Metrics {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
-        let mut current = self.current.lock();
+        let mut slots = self.current.lock();
+        let current = slots.of(event);
         match event {
             Event::Started {
                 job,
@@ -100,7 +101,7 @@ impl Reporter for Metrics {
             } => {
                 if current.success.is_some() {
                     // The file is written again at the end; that error is reported.
-                    let _ = self.record(&mut current);
+                    let _ = self.record(current);
                 }
                 current.jobs += 1;
                 current.written.clear();
@@ -133,12 +134,15 @@ impl Reporter for Metrics {
 
 impl Listener for Metrics {
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
-        let mut current = self.current.lock();
-        // With several jobs the exit code may be that of another one.
-        if ending.code != ExitCode::DONE && current.jobs == 1 {
-            current.success = None;
-        }
-        self.record(&mut current)
+        let mut slots = self.current.lock();
+        let jobs: usize = slots.all().iter().map(|current| current.jobs).sum();
+        slots.all().iter_mut().try_for_each(|current| {
+            // With several jobs the exit code may be that of another one.
+            if ending.code != ExitCode::DONE && jobs == 1 {
+                current.success = None;
+            }
+            self.record(current)
+        })
     }
 }
 
