@@ -38,6 +38,10 @@ const NAMES: [&str; 24] = [
     "vectorWeights",
 ];
 
+fn schema() -> Value {
+    json!({"class": "Article", "properties": [{"name": "title", "dataType": ["text"]}]})
+}
+
 fn document(rng: &mut Rng) -> Value {
     let mut mark = 0;
     let mut next = || {
@@ -60,8 +64,7 @@ fn document(rng: &mut Rng) -> Value {
             object
         })
         .collect();
-    let schema =
-        json!({"class": "Article", "properties": [{"name": "title", "dataType": ["text"]}]});
+    let schema = schema();
     match rng.u8(0..4) {
         0 => Value::Array(objects),
         1 => json!({"objects": objects}),
@@ -177,6 +180,13 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
             true => document.to_string(),
             false => serde_json::to_string_pretty(&document).unwrap(),
         };
+        if let Some(objects) = document.as_array().filter(|_| rng.bool()) {
+            text = objects
+                .iter()
+                .map(|object| format!("{object}\n"))
+                .collect::<String>()
+                + "\n";
+        }
         if rng.u8(0..20) == 0 {
             text.truncate(rng.usize(0..text.len()));
         }
@@ -184,6 +194,10 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
             flat: rng.bool(),
             // An id may be any text, also one that happens to be JSON.
             derive_ids: rng.bool() && !text.contains('\\'),
+            definitions: match text.contains("Article") {
+                true => Vec::new(),
+                false => vec![Definition::parse(schema().to_string()).unwrap()],
+            },
             ..Reading::default()
         };
         match handed_out(&text, &reading) {
@@ -202,4 +216,27 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
         whole > inputs / 10 && refused > inputs / 10,
         "{whole} whole, {refused} refused"
     );
+}
+
+#[test]
+fn objects_and_vectors_beside_the_usual_ones_are_reported() {
+    let object = |at: u8| json!({"id": format!("00000000-0000-4000-8000-{at:012}"), "properties": {"title": "a"}});
+    let mut two_vectors = object(2);
+    two_vectors["vector"] = json!([1.5]);
+    two_vectors["vectors"] = json!({"default": [2.5]});
+    for (name, value, is_whole) in [
+        ("labels", json!(["a", "b"]), true),
+        ("data", json!([object(2)]), true),
+        ("data", json!([[object(2)]]), false),
+        ("more", json!([null, object(2)]), false),
+        ("errors", json!([{"message": "a shard is down"}]), false),
+        ("data", json!([two_vectors]), false),
+    ] {
+        let text = json!({"schema": schema(), "objects": [object(1)], name: value}).to_string();
+        assert_eq!(
+            handed_out(&text, &Reading::default()).is_some(),
+            is_whole,
+            "{text}"
+        );
+    }
 }

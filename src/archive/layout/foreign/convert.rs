@@ -309,6 +309,12 @@ impl Converter {
             && let Some(at) = vectors.iter().position(|(name, _)| is_unnamed(name))
         {
             let (_, vector) = vectors.remove(at);
+            if vector != "null" && unnamed.as_ref().is_some_and(|other| other != vector) {
+                return Err(Error::new(
+                    Kind::Incompatible,
+                    "it has two different vectors without a name",
+                ));
+            }
             unnamed = unnamed.or(Some(vector.into()));
         }
         line.raw("vector", unnamed.as_deref());

@@ -172,6 +172,12 @@ fn take_lists(
             Owner::Unknown if list.findings.recognised > 0 => {
                 elsewhere.push(format!("`{path}` ({})", counted(count, "object")));
             }
+            Owner::Unknown if count > 0 && path == "errors" => {
+                doubts.push(
+                    "the file is a reply with `errors`, so objects may be missing".to_owned(),
+                );
+                outline.unknown.push(format!("`{path}`"));
+            }
             Owner::Unknown if count > 0 => outline.unknown.push(format!("`{path}`")),
             Owner::Other(_) | Owner::Unknown => {}
         }
@@ -188,6 +194,7 @@ fn take_lists(
         .with_kept("nothing was written")
         .with_hint("the objects of a document are a list with the name `objects`"));
     }
+    elsewhere.append(&mut outline.skipped);
     if !elsewhere.is_empty() {
         doubts.push(format!("not restored: {}", elsewhere.join(", ")));
     }

@@ -82,6 +82,8 @@ pub(super) struct Outline {
     pub others: serde_json::Map<String, Value>,
     /// Members that hold neither objects nor anything else that is known.
     pub unknown: Vec<String>,
+    /// Members that were skipped although objects may be in them.
+    pub skipped: Vec<String>,
 }
 
 impl Outline {
@@ -158,11 +160,18 @@ impl Outline {
                 _ => {
                     self.unknown
                         .push(format!("`{}` (a list, not of objects)", path.join(".")));
-                    skip_array(text)
+                    let is_for_objects = path
+                        .first()
+                        .is_some_and(|name| LISTS.contains(&name.as_str()));
+                    if skip_array(text)? || is_for_objects {
+                        self.skipped.push(format!("`{}`", path.join(".")));
+                    }
+                    Ok(())
                 }
             };
         }
         if path.len() > MAX_DEPTH {
+            self.skipped.push(format!("`{}`", path.join(".")));
             return text.value(&mut Vec::new());
         }
         text.token(b'{')?;
@@ -333,13 +342,15 @@ fn member_name(text: &mut Text) -> Result<String> {
     Ok(name)
 }
 
-fn skip_array(text: &mut Text) -> Result<()> {
-    let mut value = Vec::new();
+/// Skips the rest of an array. Returns true if objects may be in it.
+fn skip_array(text: &mut Text) -> Result<bool> {
+    let (mut value, mut has_objects) = (Vec::new(), false);
     loop {
         text.value(&mut value)?;
+        has_objects |= value.contains(&b'{');
         match text.peek_token()? {
             Some(b',') => text.token(b',')?,
-            _ => return text.token(b']'),
+            _ => return text.token(b']').map(|()| has_objects),
         }
     }
 }
