@@ -18,6 +18,9 @@ pub struct Verification {
     pub time: Timestamp,
     /// False if damage or a difference was found.
     pub is_good: bool,
+    /// True if the backup found that the archive differs from its collection. Correct checksums do not change that.
+    #[serde(default)]
+    pub differs_from_source: bool,
 }
 
 impl Verification {
@@ -28,6 +31,7 @@ impl Verification {
             seal: seal.to_owned(),
             time,
             is_good,
+            differs_from_source: false,
         }
     }
 

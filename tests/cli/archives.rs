@@ -271,3 +271,15 @@ fn a_resumed_backup_deletes_old_archives_as_its_first_run_was_told() {
     );
     assert_eq!(world.archives("out").len(), 1);
 }
+
+#[test]
+fn tags_and_notes_are_listed_and_select_archives() {
+    let world = World::with(3);
+    world
+        .run("col backup Article --tag weekly --note before-upgrade")
+        .with(0);
+    world.run("col backup Article").with(0);
+    let listed = world.run("backups ls --note upgrade").with(0).stdout;
+    assert_eq!(listed.matches("Article").count(), 1, "{listed}");
+    assert!(listed.contains("weekly  before-upgrade"), "{listed}");
+}

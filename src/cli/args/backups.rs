@@ -58,6 +58,9 @@ pub struct BackupsLsArgs {
     /// Only archives with one of these tags
     #[arg(long = "tag", value_name = "TAG")]
     pub tags: Vec<String>,
+    /// Only archives whose note contains this text
+    #[arg(long, value_name = "TEXT")]
+    pub note: Option<String>,
 }
 
 /// `backups show`.

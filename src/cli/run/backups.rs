@@ -51,6 +51,11 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     let mut archives = listing.archives;
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
     archives.retain(|archived| args.tags.is_empty() || is_tagged(archived));
+    archives.retain(|it| {
+        args.note
+            .as_ref()
+            .is_none_or(|text| it.entry.note.contains(text))
+    });
     if run.invocation.cli.output.json {
         for archived in &archives {
             run.screen
@@ -58,8 +63,17 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         }
         return Ok(Done::default());
     }
-    let rows = archives.iter().map(|it| cells(it, it.status().name()));
-    run.screen.table(&render_table(&HEADING, rows, &NUMBERS))?;
+    let labels = |it: &Archived| [it.entry.tags.join(","), it.entry.note.clone()];
+    let has_labels = archives
+        .iter()
+        .flat_map(labels)
+        .any(|label| !label.is_empty());
+    let columns = if has_labels { 2 } else { 0 };
+    let heading = [&HEADING, &["tags", "note"][..columns]].concat();
+    let rows = archives
+        .iter()
+        .map(|it| [&cells(it, it.status().name()), &labels(it)[..columns]].concat());
+    run.screen.table(&render_table(&heading, rows, &NUMBERS))?;
     Ok(Done::default())
 }
 

@@ -67,7 +67,7 @@ impl Backup<'_> {
         let recorded = Archive::open_in(self.storage.clone(), &name).and_then(|archive| {
             match summary.verdict {
                 Verdict::Complete if is_verified => record::verified(&archive, true)?,
-                Verdict::Different if is_verified => record::verified(&archive, false)?,
+                Verdict::Different if is_verified => record::differs(&archive)?,
                 _ => {}
             }
             record::add(&archive)

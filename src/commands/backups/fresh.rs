@@ -39,6 +39,7 @@ pub fn check_fresh(
     let storage = open(from, &session.context().policy)?;
     let mut listing = Listing::read(&storage)?;
     listing.warn(session);
+    listing.check_readable(&scope.collections)?;
     if listing.archives.is_empty() && scope.collections.is_empty() {
         return Err(none_at(&*storage));
     }

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::archive::short_name;
 use crate::catalog::{self, Entry, Verification};
 use crate::commands::backups::archived::Archived;
 use crate::commands::backups::{Scope, open};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, selected_by};
+use crate::model::{CollectionName, matches_glob, selected_by};
 use crate::storage::Storage;
 
 /// The number of archives that are opened at the same time in a folder.
@@ -123,6 +124,33 @@ impl Listing {
         match patterns.is_empty() {
             true => Ok(all.into_iter().map(str::to_owned).collect()),
             false => Ok(chosen),
+        }
+    }
+
+    /// Refuses if the only archives of a selected collection are unreadable: it would be left out without an error.
+    pub(super) fn check_readable(&self, patterns: &[String]) -> Result<()> {
+        let known: BTreeSet<String> = self
+            .archives
+            .iter()
+            .map(|it| short_name(&it.entry.collection))
+            .collect();
+        let is_selected = |name: &str| {
+            patterns.is_empty() || patterns.iter().any(|pattern| matches_glob(pattern, name))
+        };
+        let named = self
+            .unreadable
+            .iter()
+            .filter_map(|(file, _)| file.rsplit_once("_full_"));
+        match named
+            .map(|(name, _)| name)
+            .find(|name| is_selected(name) && !known.contains(*name))
+        {
+            None => Ok(()),
+            Some(name) => Err(Error::new(
+                Kind::Difference,
+                format!("no archive of `{name}` can be read"),
+            )
+            .with_hint("back the collection up again, or name the other collections")),
         }
     }
 
@@ -269,6 +297,7 @@ pub fn latest_archives(session: &Session, from: &Path, names: &[String]) -> Resu
     let storage = open(from, &session.context().policy)?;
     let listing = Listing::read(&storage)?;
     listing.warn(session);
+    listing.check_readable(names)?;
     let chosen = listing.choose(names)?;
     if chosen.is_empty() {
         return Err(none_at(&*storage));

@@ -13,7 +13,19 @@ pub(in crate::commands) fn verified(archive: &Archive, is_good: bool) -> Result<
         return Ok(());
     }
     let (storage, name) = archive.place();
+    let earlier = Verification::of(&**storage, name, archive.hash())?;
+    if earlier.is_some_and(|earlier| earlier.differs_from_source) {
+        return Ok(());
+    }
     Verification::new(archive.hash(), is_good, Timestamp::now()).save(&**storage, name)
+}
+
+/// Records that a new archive differs from its collection.
+pub(in crate::commands) fn differs(archive: &Archive) -> Result<()> {
+    let (storage, name) = archive.place();
+    let mut found = Verification::new(archive.hash(), false, Timestamp::now());
+    found.differs_from_source = true;
+    found.save(&**storage, name)
 }
 
 /// Adds a new archive to the catalogue file at its destination.
