@@ -129,6 +129,8 @@ pub enum Event<'a> {
         /// True if an earlier run has already done a part.
         is_resumed: bool,
     },
+    /// The job that has just started handles only a part of its collection, such as some tenants or the definition.
+    Partial,
     /// A stage before or after the data starts.
     Stage {
         /// The operation, such as "create the collection".

@@ -297,6 +297,9 @@ impl Session {
             kept: opened.job.tally,
             is_resumed,
         });
+        if state.spec.identity.is_partial() {
+            self.reporter.event(&Event::Partial);
+        }
         // On the heap, because the future is too large for a thread's stack.
         let context = self.context();
         let outcome = Box::pin(engine::run(verb, folder.clone(), opened, &context)).await;

@@ -18,9 +18,6 @@ use crate::model::{Definition, Filter, IdSet, closest};
 use crate::pipe::Selection;
 use crate::weaviate::with_properties;
 
-/// The name of a setting of the identity: the number of the ids and their hash.
-const IDS: &str = "ids";
-
 /// What the user selects; the default is everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subset {
@@ -109,7 +106,7 @@ impl Subset {
     pub(super) fn identify(&self, identity: Identity) -> Identity {
         let mut settings = identity.settings;
         let ids = self.ids.as_ref();
-        settings.extend(ids.map(|ids| (IDS.to_owned(), words_of(ids))));
+        settings.extend(ids.map(|ids| (Identity::IDS.to_owned(), words_of(ids))));
         Identity {
             filter: self.filter.clone(),
             properties: self.properties.clone(),
@@ -129,7 +126,10 @@ impl Subset {
     /// The selection that a job recorded.
     pub(super) fn of(session: &Session, state: &State) -> Result<Self> {
         let identity = &state.spec.identity;
-        let has_ids = identity.settings.iter().any(|(name, _)| name == IDS);
+        let has_ids = identity
+            .settings
+            .iter()
+            .any(|(name, _)| name == Identity::IDS);
         let ids = match has_ids {
             true => Some(recorded_ids(session, state)?),
             false => None,

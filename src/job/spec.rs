@@ -151,6 +151,17 @@ impl Identity {
         }
     }
 
+    /// The name of the setting of a job that selects objects by their ids.
+    pub const IDS: &str = "ids";
+
+    /// True if the user has selected only a part of the collection.
+    pub fn is_partial(&self) -> bool {
+        let selects_objects = self.filter.is_some()
+            || !self.tenants.is_empty()
+            || self.settings.iter().any(|(name, _)| name == Identity::IDS);
+        selects_objects || !self.properties.is_empty() || !self.with_data || !self.with_vectors
+    }
+
     /// True if the job writes several collections.
     pub fn is_group(&self) -> bool {
         matches!(self.kind, JobKind::Restore | JobKind::Copy) && self.collections.len() > 1

@@ -119,6 +119,9 @@ fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboa
         "an incomplete backup is no success"
     );
 
+    world.run(&format!("{words} part --schema-only")).with(0);
+    assert_eq!(sum(&samples(&read(), false), success), 0.0);
+
     world.run(&format!("{words} whole")).with(0);
     let complete = samples(&read(), false);
     assert!(sum(&complete, success) > 1.7e9, "{complete:#?}");

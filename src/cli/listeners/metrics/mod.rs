@@ -39,6 +39,8 @@ struct Current {
     labels: Labels,
     /// The number of jobs in this slot so far.
     jobs: usize,
+    /// True if it handles only a part of its collection. Its success must not silence an alert about the whole.
+    is_partial: bool,
     /// When the last batch of a lane was written. It is not committed yet.
     written: HashMap<LaneId, Duration>,
     /// The end of a complete job, in Unix seconds. It counts only if nothing fails after it.
@@ -104,10 +106,12 @@ impl Reporter for Metrics {
                     let _ = self.record(current);
                 }
                 current.jobs += 1;
+                current.is_partial = false;
                 current.written.clear();
                 current.labels = numbers::of_job(job, *kind, subject);
                 self.numbers.count(&current.labels, kept);
             }
+            Event::Partial => current.is_partial = true,
             Event::Applied { lane, took, .. } => {
                 self.numbers.batch_took(&current.labels, *took);
                 current.written.insert(*lane, now);
@@ -123,7 +127,7 @@ impl Reporter for Metrics {
             Event::Finished { summary, .. } => {
                 self.numbers.count(&current.labels, &summary.tally);
                 let labels = std::mem::take(&mut current.labels);
-                let is_complete = summary.verdict == Verdict::Complete;
+                let is_complete = summary.verdict == Verdict::Complete && !current.is_partial;
                 let time = self.clock.time().as_second();
                 current.success = is_complete.then_some((labels, time));
             }
