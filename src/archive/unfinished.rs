@@ -141,6 +141,7 @@ impl UnfinishedArchive {
             }
             staging.discard()?;
         }
+        self.place().check_space(0)?;
         staging.begin()?;
         self.begin(options)
     }

@@ -1,6 +1,6 @@
 //! `--block-writes` for backups and clears: the archive holds exactly what was there, and nothing stays blocked.
 
-use elysiactl::sandbox::{Activity, Settings, Store, sample_definition};
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::json;
 use support::program::{Moment, World};
 
@@ -129,4 +129,42 @@ fn a_clear_that_is_refused_after_its_backup_allows_writes_again() {
     let ended = world.run(CLEAR).with(13);
     assert!(ended.stderr.contains("nothing was deleted"), "{ended:#?}");
     assert_eq!((world.store().count("Article"), blocked(&world)), (60, 0));
+}
+
+#[test]
+fn a_backup_that_takes_too_long_allows_writes_again() {
+    let world = World::with(120);
+    world
+        .run(&format!("{BACKUP} --block-writes-at-most 1us"))
+        .with(2);
+    assert_eq!(world.writes().len(), 0);
+    let stall = Rule::new(LISTING.0, LISTING.1, When::Nth(4..=4), Fault::Stall(None));
+    world.sandbox.faults().add(stall);
+    let ended = world
+        .run(&format!("{BACKUP} --block-writes-at-most 2s"))
+        .with(5);
+    assert_eq!(
+        (blocked(&world), world.archives("out").len()),
+        (0, 0),
+        "{ended:#?}"
+    );
+}
+
+#[test]
+fn a_block_that_was_lost_for_a_while_after_a_restart_is_noticed() {
+    let world = World::with(240);
+    let reset = Rule::new(
+        LISTING.0,
+        LISTING.1,
+        When::Nth(4..=5),
+        support::unavailable(),
+    );
+    world.sandbox.faults().add(reset);
+    for (number, is_blocked) in [(4, false), (10, true)] {
+        let store = world.store().clone();
+        world.at_request(number, LISTING, move || {
+            store.set_read_only("Article", is_blocked)
+        });
+    }
+    world.run(BACKUP).with(3);
 }

@@ -98,6 +98,9 @@ pub struct BackupArgs {
     /// Block writes while the collection is read, so that the archive is an exact point in time
     #[arg(long, conflicts_with_all = ["schema_only", "activate_tenants"])]
     pub block_writes: bool,
+    /// Allow writes again and stop if the collection is not read within this time [default: no limit]
+    #[arg(long, value_name = "TIME", value_parser = values::positive_duration, requires = "block_writes")]
+    pub block_writes_at_most: Option<Duration>,
     /// Afterwards check the archive for damage and compare it with the collection
     #[arg(long)]
     pub verify: bool,

@@ -89,7 +89,9 @@ async fn backup(run: &Run, args: &BackupArgs) -> Result<Done> {
         subset: args.subset.subset(),
         is_group_readable: args.group_readable,
         labels: labels(args),
-        block_writes: args.block_writes.then_some(BlockedUntil::Read),
+        block_writes: args
+            .block_writes
+            .then_some(BlockedUntil::Read(args.block_writes_at_most)),
         delivery: args.is_piped().then(pipes::to_output),
         keep_last: args.keep_last,
     };

@@ -3,27 +3,31 @@
 //! A run that is killed leaves the collection blocked, and the next one continues. If writes were accepted in between, the
 //! backup starts over.
 
+mod watch;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::commands::backup::BackupRequest;
 use crate::commands::backup::job::Backup;
 use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::WriteBlock;
 use crate::commands::session::Session;
-use crate::commands::session::estimate::{describe_block, time_to_read};
+use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
 use crate::commands::source::Seen;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::journal::{JobFolder, Note, State};
 use crate::model::Tenant;
 use crate::weaviate::{Client, CollectionSource, ShardStatus, reports_refused_batches};
+use watch::{UNBLOCKED, Watch, Watched};
 
 /// Until when a backup blocks writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockedUntil {
-    /// Until the collection is read.
-    Read,
+    /// Until the collection is read, and at most for this time in each run.
+    Read(Option<Duration>),
     /// Until the collection is cleared after the backup.
     Cleared,
 }
@@ -31,7 +35,45 @@ pub enum BlockedUntil {
 /// In the job's state once the collection is read: why some writes may have been accepted; empty if none were.
 const READ: Note<String> = Note::named("read while blocked");
 
+/// The value of `--block-writes-at-most`.
+const LIMIT: Note<humantime::Duration> = Note::named("block writes at most");
+
+/// Records the time limit for runs that only know the job.
+pub(super) fn note_limit(request: &BackupRequest, state: &mut State) {
+    if let Some(limit) = request.block_limit() {
+        LIMIT.set(state, &limit.into());
+    }
+}
+
+/// The recorded time limit.
+pub(super) fn limit_of(state: &State) -> Result<Option<Duration>> {
+    Ok(LIMIT.of(state)?.map(Into::into))
+}
+
+impl BackupRequest {
+    fn block_limit(&self) -> Option<Duration> {
+        match self.block_writes {
+            Some(BlockedUntil::Read(limit)) => limit,
+            _ => None,
+        }
+    }
+}
+
 impl Backup<'_> {
+    /// Watches the block while `source` is read.
+    pub(super) fn watching_block<S>(&self, source: S) -> Watched<S> {
+        let request = &self.request;
+        let watch = request.block_writes.map(|_| {
+            Watch::start(
+                &self.client,
+                &self.folder,
+                &request.collection,
+                request.block_limit(),
+            )
+        });
+        Watched { source, watch }
+    }
+
     fn write_block(&self) -> WriteBlock<'_> {
         WriteBlock {
             session: self.session,
@@ -68,7 +110,7 @@ impl Backup<'_> {
             }
         };
         match until {
-            BlockedUntil::Read => {
+            BlockedUntil::Read(_) => {
                 let (folder, client, guard) = (&self.folder, &self.client, &self.guard);
                 obligations::settle_if_same(self.session, folder, client, guard).await?;
             }
@@ -88,7 +130,8 @@ impl Backup<'_> {
         // A tenant that was deactivated or deleted may have changed before.
         let tenants = self.seen.chosen.iter().filter_map(Tenant::name);
         let lost = tenants.filter(|tenant| !blocked.contains(tenant));
-        Ok(ready.chain(lost).next().map(|shard| {
+        let earlier = UNBLOCKED.of(&self.folder.state()?)?;
+        Ok(ready.chain(lost).chain(earlier.as_deref()).next().map(|shard| {
             format!(
                 "the archive is not an exact point in time: shard `{shard}` of `{}` may have accepted writes while it was read, for example because the server was restarted",
                 self.request.collection
@@ -101,7 +144,7 @@ impl Backup<'_> {
 pub(super) fn needs_block(request: &BackupRequest, state: &State) -> bool {
     match request.block_writes {
         None => false,
-        Some(BlockedUntil::Read) => !READ.is_in(state),
+        Some(BlockedUntil::Read(_)) => !READ.is_in(state),
         Some(BlockedUntil::Cleared) => true,
     }
 }
@@ -155,5 +198,7 @@ pub(super) async fn describe(
         _ => "while the collection is read",
     };
     describe_block(plan, time, when);
-    Ok(())
+    request.block_limit().map_or(Ok(()), |limit| {
+        check_block(&request.collection, time, limit)
+    })
 }

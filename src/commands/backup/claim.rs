@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
+use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block, note_limit};
 use crate::commands::backup::discard::discard_loudly;
 use crate::commands::backup::lease::LeaseRequest;
 use crate::commands::backup::{
@@ -307,6 +307,7 @@ fn note_wishes(request: &BackupRequest, state: &mut State) {
     if request.verify {
         stage::WANTED.set(state);
     }
+    note_limit(request, state);
     if let Some(last) = &request.keep_last {
         KEEP_LAST.set(state, last);
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::{Format, Options};
+use crate::commands::backup::blocked_writes::limit_of;
 use crate::commands::backup::discard::discard_loudly;
 use crate::commands::backup::{BackupRequest, BlockedUntil, Follow, backup_and_follow};
 use crate::commands::identity::check_address;
@@ -110,7 +111,7 @@ fn request(session: &Session, state: &State, connection: &Connection) -> Result<
             .settings
             .iter()
             .any(|(name, _)| name == WRITES)
-            .then_some(BlockedUntil::Read),
+            .then_some(BlockedUntil::Read(limit_of(state)?)),
         labels: Labels::of(identity),
         delivery: None,
         keep_last: None,

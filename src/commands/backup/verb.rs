@@ -73,6 +73,7 @@ impl Verb for Backup<'_> {
         let source = self.source(tenants, self.seen.plan, &self.seen.counts);
         let source = source.counting_unselected(self.unselected.clone());
         source.count_read(&job.receipts_in_order());
+        let source = self.watching_block(source);
         let unfinished = self.unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
         let ends = match self.open_stream(unfinished.header()) {

@@ -9,11 +9,11 @@ use crate::archive::{Archive, Format, Selection};
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::engine;
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::format::{Codec, Framing, LineWriter, Vectors};
 use crate::job::{Bounds, Lane};
-use crate::model::{Key, Times};
+use crate::model::{CollectionName, Key, Times};
 use crate::pipe::{Budget, Sink, Source, Vector, Visit};
 use crate::weaviate::CollectionSink;
 
@@ -236,6 +236,25 @@ fn about(bytes: u64) -> String {
         false => value,
     };
     format!("about {rounded:.decimals$} {}", units[unit])
+}
+
+/// Refuses to block writes for an estimated `time` above the limit.
+pub(in crate::commands) fn check_block(
+    name: &CollectionName,
+    time: Duration,
+    limit: Duration,
+) -> Result<()> {
+    if time <= limit {
+        return Ok(());
+    }
+    let message = format!(
+        "writes to `{name}` would be refused for about {}; --block-writes-at-most allows {}",
+        about_seconds(time).0,
+        humantime::format_duration(limit)
+    );
+    Err(Error::new(Kind::Usage, message)
+        .with_kept("nothing was written")
+        .with_hint("pass a higher --block-writes-at-most"))
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::commands::copy::looked::Looked;
 use crate::commands::session::Session;
-use crate::commands::session::estimate::{about_seconds, describe_block, time_to_read};
-use crate::error::{Error, Kind, Result};
+use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
+use crate::error::Result;
 use crate::event::Plan;
 use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
 
@@ -62,16 +62,7 @@ pub(in crate::commands::copy) fn check_estimate(looked: &Looked) -> Result<()> {
     let (Some(block), Some(time)) = (&request.block_writes, looked.blocked_for) else {
         return Ok(());
     };
-    if time <= block.at_most {
-        return Ok(());
-    }
-    let message = format!(
-        "writes to `{}` would be refused for about {}; --block-writes-at-most allows {}",
-        request.collection,
-        about_seconds(time).0,
-        humantime::format_duration(block.at_most)
-    );
-    Err(Error::new(Kind::Usage, message)
-        .with_kept("nothing was written")
-        .with_hint("pass a higher --block-writes-at-most, or copy with --catch-up alone"))
+    check_block(&request.collection, time, block.at_most).map_err(|error| {
+        error.with_hint("pass a higher --block-writes-at-most, or copy with --catch-up alone")
+    })
 }

@@ -1,0 +1,127 @@
+//! Watches blocked writes while a backup reads: checks the shards every 30 seconds and after each failure, and stops the
+//! run at the time limit.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::error::{Error, Kind, Result};
+use crate::job::{Bounds, Cursor, Intent, Lane};
+use crate::journal::{JobFolder, Note};
+use crate::model::{CollectionName, Key};
+use crate::pipe::{Budget, Page, Source};
+use crate::sync::Mutex;
+use crate::weaviate::Client;
+
+/// In the job's state: a shard that accepted writes while the collection was read.
+pub(super) const UNBLOCKED: Note<String> = Note::named("unblocked shard");
+
+const CHECK_EVERY: Duration = Duration::from_secs(30);
+
+/// A collection whose writes were just blocked.
+pub(super) struct Watch {
+    client: Arc<Client>,
+    folder: Arc<JobFolder>,
+    name: CollectionName,
+    limit: Duration,
+    began: Instant,
+    /// The time of the last check; `None` after a failure.
+    checked: Mutex<Option<Instant>>,
+}
+
+impl Watch {
+    pub fn start(
+        client: &Arc<Client>,
+        folder: &Arc<JobFolder>,
+        name: &CollectionName,
+        limit: Option<Duration>,
+    ) -> Self {
+        Watch {
+            client: client.clone(),
+            folder: folder.clone(),
+            name: name.clone(),
+            limit: limit.unwrap_or(Duration::MAX),
+            began: Instant::now(),
+            checked: Mutex::new(Some(Instant::now())),
+        }
+    }
+
+    async fn check_shards(&self) -> Result<()> {
+        if self
+            .checked
+            .lock()
+            .is_some_and(|at| at.elapsed() < CHECK_EVERY)
+        {
+            return Ok(());
+        }
+        let shards = self.client.shard_states(&self.name).await?;
+        if let Some(shard) = shards.iter().find(|shard| shard.status.accepts_writes()) {
+            self.folder
+                .update_state(|state| UNBLOCKED.set(state, &shard.name))?;
+        }
+        *self.checked.lock() = Some(Instant::now());
+        Ok(())
+    }
+
+    async fn read(&self, page: impl Future<Output = Result<Page>>) -> Result<Page> {
+        let left = self
+            .limit
+            .checked_sub(self.began.elapsed())
+            .ok_or_else(|| self.too_slow())?;
+        let read = async {
+            self.check_shards().await?;
+            page.await.inspect_err(|_| *self.checked.lock() = None)
+        };
+        tokio::time::timeout(left, read)
+            .await
+            .map_err(|_| self.too_slow())?
+    }
+
+    fn too_slow(&self) -> Error {
+        let (name, limit) = (&self.name, humantime::format_duration(self.limit));
+        Error::new(
+            Kind::Exhausted,
+            format!("`{name}` was not read within {limit}, the limit of --block-writes-at-most"),
+        )
+        .with_kept("no archive was made; the next run starts over")
+        .with_hint("pass a higher --block-writes-at-most")
+    }
+}
+
+/// A source that is watched if its writes are blocked.
+pub(in crate::commands::backup) struct Watched<S> {
+    pub(super) source: S,
+    pub(super) watch: Option<Watch>,
+}
+
+impl<S: Source> Source for Watched<S> {
+    const SIZE_UNKNOWN: bool = S::SIZE_UNKNOWN;
+
+    fn lanes(&self) -> Vec<Bounds> {
+        self.source.lanes()
+    }
+
+    async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
+        let page = Box::pin(self.source.fetch(lane, cursor, budget));
+        match &self.watch {
+            Some(watch) => watch.read(page).await,
+            None => page.await,
+        }
+    }
+
+    async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
+        self.source.again(lane, intent, keys).await
+    }
+
+    async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
+        self.source.split_point(lane, page).await
+    }
+
+    async fn skip_unreadable(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        reason: &str,
+    ) -> Result<Option<Page>> {
+        self.source.skip_unreadable(lane, cursor, reason).await
+    }
+}
