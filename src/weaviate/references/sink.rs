@@ -281,7 +281,9 @@ impl ReferenceSink {
     /// If the batch has no other object, progress of other lanes between two failures is used instead.
     async fn takes_others(&self, batch: &mut ReferenceBatch, failing: usize) -> bool {
         let others = batch.objects.iter().enumerate();
-        let mut others = others.filter(|(index, _)| *index != failing);
+        // An object with faults may have references that must be kept.
+        let mut others =
+            others.filter(|(index, other)| *index != failing && other.links.faults.is_empty());
         let other =
             others.find_map(|(_, other)| Some((&other.links.key, other.links.lists.first()?)));
         if let Some((key, list)) = other {

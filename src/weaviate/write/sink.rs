@@ -19,7 +19,7 @@ use std::time::Instant;
 use crate::error::{Error, Reaction, Result};
 use crate::job::Lane;
 use crate::model::{CollectionName, Definition, Key};
-use crate::pipe::{Appetite, Applied, Buffers, Page, Portion, Sink};
+use crate::pipe::{Appetite, Applied, Buffers, Masked, Page, Portion, Sink, Walk};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::api::properties::PropertyRules;
@@ -296,11 +296,7 @@ impl CollectionSink {
         }
         for page in &batch.pages {
             self.write(&mut second, |writer| {
-                page.walk(&mut Only {
-                    wanted,
-                    is_wanted: false,
-                    visit: writer,
-                })
+                Masked(page.clone(), Only(wanted)).walk(writer)
             })?;
         }
         Ok(second)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::job::Cursor;
-use crate::model::{IdSet, Key, Tenant, Times};
-use crate::pipe::{Budget, Page, Reject, Vector, Visit, Walk};
+use crate::model::{IdSet, Key, Tenant};
+use crate::pipe::{Budget, Mask, Masked, Page, Reject};
 use crate::weaviate::read::source::{CollectionSource, collect};
 
 /// The maximum number of ids in one request.
@@ -84,7 +84,7 @@ impl CollectionSource {
         Ok(match self.plan.has_vectors() {
             true => page,
             false => Page {
-                objects: Arc::new(WithoutVectors(page.objects)),
+                objects: Arc::new(Masked(page.objects, WithoutVectors)),
                 ..page
             },
         })
@@ -112,34 +112,10 @@ impl CollectionSource {
 }
 
 /// Objects that were read with vectors although none are wanted.
-struct WithoutVectors(Arc<dyn Walk>);
+struct WithoutVectors;
 
-impl Walk for WithoutVectors {
-    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
-        self.0.walk(&mut HideVectors(visit))
-    }
-}
-
-struct HideVectors<'a>(&'a mut dyn Visit);
-
-impl Visit for HideVectors<'_> {
-    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.0.object(key, times)
-    }
-
-    fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        self.0.property(name, json)
-    }
-
-    fn vector(&mut self, _: Option<&str>, _: Vector<'_>) -> Result<()> {
-        Ok(())
-    }
-
-    fn end(&mut self) -> Result<()> {
-        self.0.end()
-    }
-
-    fn needs_numbers(&self) -> bool {
+impl Mask for WithoutVectors {
+    fn shows_vector(&self, _: usize, _: &str) -> bool {
         false
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::error::Result;
 use crate::job::{Conflicts, LaneId, Receipt, TenantTally, Written};
 use crate::model::{Key, Times};
-use crate::pipe::{Applied, Reject, Suspicion, TimeOuts, Vector, Visit, Walk};
+use crate::pipe::{Applied, Mask, Reject, Suspicion, TimeOuts, Walk};
 use crate::weaviate::write::outcomes::Outcome;
 use crate::weaviate::write::request::Request;
 
@@ -161,40 +161,11 @@ fn tenants(batch: &Batch) -> Vec<TenantTally> {
     tallies
 }
 
-/// Visits only the selected objects.
-pub(super) struct Only<'a> {
-    pub(super) wanted: &'a BTreeSet<Key>,
-    pub(super) is_wanted: bool,
-    pub(super) visit: &'a mut dyn Visit,
-}
+/// Shows only the selected objects.
+pub(super) struct Only<'a>(pub &'a BTreeSet<Key>);
 
-impl Visit for Only<'_> {
-    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.is_wanted = self.wanted.contains(key);
-        match self.is_wanted {
-            true => self.visit.object(key, times),
-            false => Ok(()),
-        }
-    }
-
-    fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        match self.is_wanted {
-            true => self.visit.property(name, json),
-            false => Ok(()),
-        }
-    }
-
-    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        match self.is_wanted {
-            true => self.visit.vector(name, vector),
-            false => Ok(()),
-        }
-    }
-
-    fn end(&mut self) -> Result<()> {
-        match self.is_wanted {
-            true => self.visit.end(),
-            false => Ok(()),
-        }
+impl Mask for Only<'_> {
+    fn shows(&self, _: usize, key: &Key) -> bool {
+        self.0.contains(key)
     }
 }
