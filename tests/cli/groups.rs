@@ -206,6 +206,14 @@ fn a_damaged_archive_stops_only_the_collections_that_refer_to_it() {
     let kept = "kept: 2 of 4 collections are complete: City, Draft";
     assert!(text.contains(kept), "{text}");
     assert!(text.contains("elysiactl jobs resume JOB"), "{text}");
+    let folder = world
+        .state_dir()
+        .join("jobs")
+        .join(world.unfinished().unwrap());
+    let report: Value =
+        serde_json::from_slice(&std::fs::read(folder.join("report.json")).unwrap()).unwrap();
+    let codes = [0, 1, 2, 3].map(|at| report["collections"][at]["exit_code"].clone());
+    assert_eq!(codes, [13, 13, 0, 0]);
     assert_eq!(world.store().count("Draft"), 25);
     assert_eq!(world.store().count("Article"), 0);
     // What is complete belongs to the user, who may change it before the others are restored.
@@ -322,4 +330,38 @@ fn parallel_backups_do_not_wait_for_each_other_and_are_reported_apart() {
         );
     }
     assert_eq!(summary["report_files"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+fn an_unreadable_archive_is_never_left_out_without_an_error() {
+    let world = world();
+    let author = world.run("col backup Author -o out").with(0).path();
+    world.run("col backup Article -o out").with(0);
+    let path = world.path().join(author);
+    let bytes = std::fs::read(&path).unwrap();
+    std::fs::write(&path, &bytes[..bytes.len() - 9]).unwrap();
+    let before = world.writes().len();
+    // `Article2` would refer to the original `Author`.
+    world.run("col restore out/*.json --name-suffix 2").with(13);
+    world
+        .run("col restore --from out --latest --name-suffix 2")
+        .with(13);
+    assert_eq!(world.writes().len(), before);
+    world.run("backups check --from out --max-age 1h").with(13);
+    world
+        .run("backups check Article --from out --max-age 1h")
+        .with(0);
+}
+
+#[test]
+fn a_merge_with_another_data_type_is_refused_before_any_collection_is_created() {
+    let world = world();
+    world.run("col backup City Draft -o out").with(0);
+    let other = json!({"class": "Draft2", "properties": [{"name": "title", "dataType": ["int"]}]});
+    world.store().create(&other).unwrap();
+    let before = world.writes().len();
+    world
+        .run("col restore out/*.json --name-suffix 2 --merge --force")
+        .with(14);
+    assert_eq!(world.writes().len(), before);
 }

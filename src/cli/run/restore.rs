@@ -59,6 +59,13 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
                 archived.push(name);
                 requests.push(request);
             }
+            // Without its name, references to its collection would keep the old name and lead to the original.
+            Err(error)
+                if files.len() > 1 && (args.name_suffix.is_some() || !args.names.is_empty()) =>
+            {
+                return Err(error
+                    .with_kept("nothing was written, because collections are renamed together"));
+            }
             // The other archives do not need this one, or are refused because it is missing.
             Err(error) if files.len() > 1 => {
                 if !all.add(run, file, Err(error), false) {

@@ -199,6 +199,7 @@ impl Looked {
             client: &self.ends.target,
             name: &request.name,
             there: &self.there,
+            wanted: &self.fitted.definition,
             rules: request.rules(),
             filled,
         }

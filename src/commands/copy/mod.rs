@@ -181,11 +181,11 @@ async fn copy_as(
 /// continue with the others, so nothing is removed.
 async fn give_up(verb: Copy<'_>, error: Error) -> Error {
     let (session, folder) = (verb.session, verb.folder.clone());
-    let complete = verb.complete.lock().clone();
-    if !complete.is_empty() {
+    let finished = std::mem::take(&mut *verb.finished.lock());
+    if !finished.is_empty() {
         return with_complete(
             error,
-            (&complete, verb.members.len()),
+            (&finished, verb.members.len()),
             ("copy", folder.id()),
         );
     }
@@ -214,7 +214,7 @@ fn verb<'a>(session: &'a Session, group: Vec<Looked>, claimed: &Claimed) -> Resu
         folder: claimed.folder.clone(),
         moves_together: request::switches_aliases(state) || request::block_writes(state)?.is_some(),
         judged: OnceLock::new(),
-        complete: Mutex::default(),
+        finished: Mutex::default(),
     })
 }
 

@@ -11,14 +11,13 @@ use crate::commands::copy::report::Judged;
 use crate::commands::copy::request::{CATCH_UP, block_writes, switches_aliases};
 use crate::commands::session::rejects::{self, SameReason};
 use crate::commands::session::{Session, add_to_report};
-use crate::commands::target::dependents;
+use crate::commands::target::{Finished, dependents};
 use crate::commands::verify::stage;
 use crate::engine::{Ends, Verb};
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Job, Pass, Summary, Tally, Verdict};
 use crate::journal::JobFolder;
-use crate::model::CollectionName;
 use crate::pipe::Group;
 use crate::sync::Mutex;
 
@@ -31,8 +30,8 @@ pub(super) struct Copy<'a> {
     pub moves_together: bool,
     /// The results for each collection, for the report.
     pub judged: OnceLock<Vec<Judged>>,
-    /// The collections that are completely copied.
-    pub complete: Mutex<Vec<CollectionName>>,
+    /// The collections that are handed over to the user.
+    pub finished: Mutex<Vec<Finished>>,
 }
 
 /// True if a collection has something left to do in this run.
@@ -41,6 +40,25 @@ fn is_open(job: &Job, member: &Member<'_>, facts: &MemberFacts) -> bool {
 }
 
 impl Copy<'_> {
+    fn note_finished(&self, job: &Job, facts: &CopyFacts) -> Result<()> {
+        let mut finished = Vec::new();
+        for (member, facts) in self
+            .members
+            .iter()
+            .zip(&facts.members)
+            .filter(|(_, facts)| facts.is_released)
+        {
+            let Summary { verdict, notes, .. } = member.judge(job, facts)?.summary;
+            finished.push(Finished {
+                name: member.target.name.clone(),
+                verdict,
+                notes,
+            });
+        }
+        *self.finished.lock() = finished;
+        Ok(())
+    }
+
     /// Adds the result of each collection, the rejected objects by reason, and the result of the comparison.
     pub fn complete_report(&self) -> Result<()> {
         let folder = &self.folder;
@@ -197,9 +215,9 @@ impl Verb for Copy<'_> {
                 }
             }
         }
-        let all = self.members.iter().zip(&facts.members);
-        let complete = all.filter(|(_, facts)| facts.is_released);
-        *self.complete.lock() = complete.map(|(it, _)| it.target.name.clone()).collect();
+        if matches!(stage, Stage::Release) {
+            self.note_finished(job, &facts)?;
+        }
         Ok(facts)
     }
 

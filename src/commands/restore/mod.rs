@@ -16,8 +16,8 @@ mod retry;
 mod verb;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
 
 use already_done::answer_again;
 use claim::{check_sees_all_tenants, claim, is_agreed_to};
@@ -239,6 +239,7 @@ impl Looked {
             client: &self.client,
             name: &self.name,
             there: &self.there,
+            wanted: &self.fitted.definition,
             rules: request.rules(&self.archive),
             filled: filled
                 .filter_map(|entry| entry.tenant.name().map(str::to_owned))
@@ -333,6 +334,7 @@ async fn restore_claimed(
     let outcome = session.run(&verb, claimed, &subject).await;
     match &outcome {
         Ok(summary) => verb.complete_report(summary)?,
+        Err(error) if verb.has_complete() => verb.report_failure(error)?,
         Err(error) if session::is_refusal(error) => verb.take_back(error).await?,
         Err(error) if session::is_forbidden(error) => {
             // The key may be allowed to create a collection and not to delete it: then the job stays with what it owes.
@@ -393,8 +395,8 @@ fn verb<'a>(
     Ok(Restore {
         members,
         folder: folder.clone(),
-        judged: OnceLock::new(),
-        complete: Mutex::default(),
+        judged: Mutex::default(),
+        finished: Mutex::default(),
     })
 }
 

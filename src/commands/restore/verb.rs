@@ -1,6 +1,6 @@
 //! The stages of a restore, and the source and sink of each pass.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 
@@ -8,14 +8,14 @@ use crate::commands::restore::facts::{MemberFacts, RestoreFacts, Stage};
 use crate::commands::restore::member::Member;
 use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
-use crate::commands::target::{FoundConflicts, dependents, with_complete};
+use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
+use crate::commands::target::{Finished, FoundConflicts, dependents, with_complete};
 use crate::engine::{Ends, Verb};
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::job;
-use crate::job::{ConflictPolicy, Job, Pass, Summary, Tally, Verdict};
+use crate::job::{ConflictPolicy, Job, Pass, Summary, Verdict};
 use crate::journal::JobFolder;
-use crate::model::CollectionName;
 use crate::pipe::Group;
 use crate::sync::Mutex;
 
@@ -24,15 +24,15 @@ pub(super) struct Restore<'a> {
     pub members: Vec<Member<'a>>,
     pub folder: Arc<JobFolder>,
     /// The results for each collection, for the report.
-    pub judged: OnceLock<Vec<Value>>,
-    /// The collections that are completely restored.
-    pub complete: Mutex<Vec<CollectionName>>,
+    pub judged: Mutex<Vec<Value>>,
+    /// The collections that are handed over to the user.
+    pub finished: Mutex<Vec<Finished>>,
 }
 
 impl<'a> Restore<'a> {
     /// True if some collections are complete, which is told apart only where others are not.
     pub fn has_complete(&self) -> bool {
-        !self.complete.lock().is_empty()
+        !self.finished.lock().is_empty()
     }
 
     fn is_to_be_verified(&self) -> Result<bool> {
@@ -98,31 +98,79 @@ impl<'a> Restore<'a> {
         Ok(())
     }
 
+    /// Judges the collections that were not set aside, and makes the entries of all for the report.
+    fn judge(&self, job: &Job, facts: &RestoreFacts) -> Result<()> {
+        let (mut finished, mut judged) = (Vec::new(), Vec::new());
+        for (member, facts) in self.members.iter().zip(&facts.members) {
+            let (name, tally) = (member.target.name.clone(), job.tally_of(member.number));
+            let references = job
+                .references
+                .get(&member.number)
+                .copied()
+                .unwrap_or_default();
+            let error = job
+                .set_aside
+                .get(&member.number)
+                .filter(|_| !facts.is_released);
+            let mut notes = Vec::from_iter(error.cloned());
+            let conflicts = FoundConflicts::of(job, member.number);
+            let verdict = error
+                .is_none()
+                .then(|| member.judge((tally, references), conflicts, facts, &mut notes))
+                .transpose()?;
+            judged.push(json!({
+                "collection": name.as_str(),
+                "archive": member.request.archive.display().to_string(),
+                "seal": member.archive.hash(),
+                "exit_code": verdict.map(Verdict::exit_code),
+                "accepted": tally.accepted,
+                "rejected": tally.rejected,
+                "references_rejected": references.rejected,
+                "digests": facts.verification().ok().map(|found| &found.digests),
+                "notes": notes,
+            }));
+            finished.extend(verdict.map(|verdict| Finished {
+                name,
+                verdict,
+                notes,
+            }));
+        }
+        *self.finished.lock() = finished;
+        *self.judged.lock() = judged;
+        Ok(())
+    }
+
+    /// Writes the report of a run in which only some collections were finished.
+    pub fn report_failure(&self, error: &Error) -> Result<()> {
+        let mut judged = self.judged.lock().clone();
+        for failed in judged.iter_mut().filter(|it| it["exit_code"].is_null()) {
+            failed["exit_code"] = error.kind().exit_code().into();
+        }
+        report::write_unfinished(&self.folder, error, judged.into())
+    }
+
     /// Adds the results for the archives and their collections to the report.
     pub fn complete_report(&self, summary: &Summary) -> Result<()> {
         if let [member] = &self.members[..] {
             return member.complete_report(&summary.notes);
         }
-        let judged = self.judged.get().cloned().unwrap_or_default();
+        let judged = self.judged.lock().clone();
+        add_to_report(&self.folder, "not_restored", json!([TIMES_NOT_RESTORED]))?;
         add_to_report(&self.folder, "collections", judged.into())
     }
 
     /// Adds to an error which collections are complete and how to restore the others.
     pub fn explain(&self, error: Error) -> Error {
-        let complete = self.complete.lock();
+        let finished = self.finished.lock();
         with_complete(
             error,
-            (&complete, self.members.len()),
+            (&finished, self.members.len()),
             ("restore", self.folder.id()),
         )
     }
 
-    /// Removes created collections that are still empty, after a refusal. If some collections are complete, the job can
-    /// continue with the others, so nothing is removed.
+    /// Removes created collections that are still empty, after a refusal.
     pub async fn take_back(&self, refused: &Error) -> Result<()> {
-        if self.has_complete() {
-            return Ok(());
-        }
         for member in &self.members {
             member.target.take_back(refused).await?;
             member.target.disclaim().await?;
@@ -215,10 +263,7 @@ impl Verb for Restore<'_> {
             }
         }
         if matches!(stage, Stage::Release) {
-            let all = self.members.iter().zip(&facts.members);
-            let complete = all.filter(|(_, facts)| facts.is_released);
-            let names = complete.map(|(member, _)| member.target.name.clone());
-            *self.complete.lock() = names.collect();
+            self.judge(job, &facts)?;
         }
         Ok(facts)
     }
@@ -252,31 +297,15 @@ impl Verb for Restore<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &RestoreFacts) -> Result<Summary> {
-        let (mut verdict, mut notes, mut judged) = (Verdict::Complete, Vec::new(), Vec::new());
-        for (member, facts) in self.members.iter().zip(&facts.members) {
-            let (tally, mut own) = (job.tally_of(member.number), Vec::new());
-            let references = job.references.get(&member.number).copied();
-            let references: Tally = references.unwrap_or_default();
-            let conflicts = FoundConflicts::of(job, member.number);
-            let found = member.judge((tally, references), conflicts, facts, &mut own)?;
-            let name = &member.target.name;
-            judged.push(json!({
-                "collection": name.as_str(),
-                "archive": member.request.archive.display().to_string(),
-                "exit_code": found.exit_code(),
-                "accepted": tally.accepted,
-                "rejected": tally.rejected,
-                "references_rejected": references.rejected,
-                "notes": own,
+        self.judge(job, facts)?;
+        let (mut verdict, mut notes) = (Verdict::Complete, Vec::new());
+        for one in &*self.finished.lock() {
+            verdict = verdict.max(one.verdict);
+            notes.extend(one.notes.iter().map(|note| match self.members.len() {
+                1 => note.clone(),
+                _ => format!("`{}`: {note}", one.name),
             }));
-            verdict = verdict.max(found);
-            match self.members.len() {
-                1 => notes.extend(own),
-                _ => notes.extend(own.iter().map(|note| format!("`{name}`: {note}"))),
-            }
         }
-        // The result is the same each time it is computed.
-        let _ = self.judged.set(judged);
         Ok(Summary {
             verdict,
             tally: job.tally,

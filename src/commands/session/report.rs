@@ -9,7 +9,7 @@ use crate::archive::{Archive, Selection, Trailer};
 use crate::commands::session::rejects::{SameReason, by_reason};
 use crate::engine::Memory;
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::job::Summary;
+use crate::job::{Summary, Verdict};
 use crate::journal::{JobFolder, State};
 use crate::model::{Tenant, set_member};
 
@@ -144,12 +144,31 @@ fn tenants(account: &Account<'_>, rejects: &Rejects) -> Value {
         .collect()
 }
 
+/// What no restore brings back.
+pub(in crate::commands) const TIMES_NOT_RESTORED: &str =
+    "creation and update times: the server sets new ones; the archive keeps the old ones";
+
 fn not_restored(account: &Account<'_>) -> Value {
-    let mut lost = vec![json!(
-        "creation and update times: the server sets new ones; the archive keeps the old ones"
-    )];
+    let mut lost = vec![json!(TIMES_NOT_RESTORED)];
     lost.extend(account.left_out.iter().map(|left_out| json!(left_out)));
     lost.into()
+}
+
+/// Writes the report of a group in which some collections have failed. The run that finishes the job replaces it.
+pub(in crate::commands) fn write_unfinished(
+    folder: &JobFolder,
+    error: &Error,
+    collections: Value,
+) -> Result<()> {
+    let state = folder.state()?;
+    let summary = Summary {
+        verdict: Verdict::Incomplete,
+        tally: state.tally,
+        notes: vec![error.message().to_owned()],
+    };
+    folder.write_report(&of_job(&state, &summary))?;
+    add_to_report(folder, "exit_code", error.kind().exit_code().into())?;
+    add_to_report(folder, "collections", collections)
 }
 
 /// The report that every job writes. The verb adds to it afterwards.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::commands::identity::{Continue, Marks, Same, ask, may_continue, record_move, refused};
 use crate::commands::obligations;
 use crate::commands::session::Session;
-use crate::commands::target::{Created, Rules};
+use crate::commands::target::{Created, Rules, check_merge};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Tally};
@@ -20,6 +20,8 @@ pub(in crate::commands) struct Existing<'a> {
     pub client: &'a Client,
     pub name: &'a CollectionName,
     pub there: &'a Collection,
+    /// The definition that the job would create.
+    pub wanted: &'a Definition,
     pub rules: Rules,
     /// The tenants that the job writes objects to.
     pub filled: BTreeSet<String>,
@@ -62,8 +64,14 @@ impl Existing<'_> {
                     None => error.with_hint(words.merge_or_new()),
                 })
             }
-            Collection::Found(definition) if definition.has_tenants()? => self.check_active().await,
-            _ => Ok(()),
+            Collection::Found(found) => {
+                check_merge(self.session, self.rules, name, (self.wanted, found))?;
+                match found.has_tenants()? {
+                    true => self.check_active().await,
+                    false => Ok(()),
+                }
+            }
+            Collection::Missing => Ok(()),
         }
     }
 

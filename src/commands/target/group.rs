@@ -3,7 +3,7 @@
 use crate::commands::target::Target;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, JobId, Member};
+use crate::job::{Identity, JobId, Member, Verdict};
 use crate::model::{CollectionName, Definition};
 
 impl Target<'_> {
@@ -43,16 +43,26 @@ pub(in crate::commands) fn subject_of(names: &[&str]) -> String {
     }
 }
 
+/// A collection of a group that is finished, with its verdict and notes.
+pub(in crate::commands) struct Finished {
+    pub name: CollectionName,
+    pub verdict: Verdict,
+    pub notes: Vec<String>,
+}
+
 /// Adds to an error which of `all` collections are complete, and how to continue with the others.
 pub(in crate::commands) fn with_complete(
     error: Error,
-    (complete, all): (&[CollectionName], usize),
+    (finished, all): (&[Finished], usize),
     (verb, job): (&str, &JobId),
 ) -> Error {
-    if complete.is_empty() {
+    if finished.is_empty() {
         return error;
     }
-    let names: Vec<&str> = complete.iter().map(CollectionName::as_str).collect();
+    let (complete, others): (Vec<_>, Vec<_>) = finished
+        .iter()
+        .partition(|it| it.verdict == Verdict::Complete);
+    let names: Vec<&str> = complete.iter().map(|it| it.name.as_str()).collect();
     let resume =
         format!("to {verb} the others, correct the cause and run `elysiactl jobs resume {job}`");
     let hint = match error.hint() {
@@ -60,7 +70,13 @@ pub(in crate::commands) fn with_complete(
         None => resume,
     };
     let (done, names) = (names.len(), some_of(&names));
-    let kept = format!("{done} of {all} collections are complete: {names}");
+    let mut kept = format!("{done} of {all} collections are complete");
+    if done > 0 {
+        kept += &format!(": {names}");
+    }
+    for Finished { name, notes, .. } in others {
+        kept += &format!("; `{name}` is incomplete ({})", notes.join("; "));
+    }
     error.with_kept(kept).with_hint(hint)
 }
 

@@ -41,7 +41,7 @@ pub use definition::Reshape;
 pub(super) use definition::Wanted;
 pub(super) use existing::{Existing, Fate};
 pub(super) use group::{
-    decode_definitions, dependents, encode_definitions, subject_of, with_complete,
+    Finished, decode_definitions, dependents, encode_definitions, subject_of, with_complete,
 };
 pub(super) use left::changes_since;
 pub(super) use modules::check_modules;

@@ -8,7 +8,7 @@ use crate::commands::copy::plan::{conflicts, plan_with};
 use crate::commands::obligations::definition::active;
 use crate::commands::session::estimate::{Cost, JSON, SAMPLED_TENANTS};
 use crate::commands::session::{Session, estimate};
-use crate::commands::target::{check_merge, fate_of_conflicts, refuse_conflicts};
+use crate::commands::target::{fate_of_conflicts, refuse_conflicts};
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::job::{ConflictPolicy, Identity};
@@ -68,7 +68,6 @@ async fn decide(
         return Ok(None);
     };
     let (rules, name) = (request.rules(), &request.name);
-    check_merge(session, rules, name, (&looked.fitted.definition, found))?;
     let changes = count_conflicts(session, looked, found).await?;
     if changes.changed > 0 && request.on_conflict == ConflictPolicy::Fail {
         return Err(refuse_conflicts(name, rules.words, changes.changed));
