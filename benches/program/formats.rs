@@ -1,5 +1,6 @@
 //! Each layout of an archive by each compression: rate, CPU, memory and bytes on disk.
 
+use crate::data::DataSet;
 use elysiactl::archive::Format;
 use elysiactl::format::Codec;
 
@@ -26,24 +27,81 @@ impl Run {
         }
     }
 
-    /// Restores of as many objects as the first set has, beside a client that sends what was encoded before.
-    pub async fn restore_by_format(&self, table: &mut Table) -> Result<(), Failure> {
-        let ceiling = "load, index skipped, encoded before";
-        let objects = self.args.d1;
-        self.create(&set("BenchLoad", objects, 384)).await?;
-        let words = ["load", "BenchLoad", &objects.to_string()];
-        table.add(ceiling, "", 0.0, self.server.measure(&words));
-        for (format, codec) in [
-            (Format::Json, Codec::None),
-            (Format::Jsonl, Codec::Zstd),
-            (Format::Parquet, Codec::Zstd),
+    /// Restores of the first set from both folder formats, and its copy.
+    pub async fn restore_by_format(&self, table: &mut Table, round: usize) -> Result<(), Failure> {
+        let restores =
+            [Format::Jsonl, Format::Parquet].map(|format| Write::Restore(format, Codec::Zstd));
+        let writes = [&restores[..], &[Write::Copy]].concat();
+        self.write_in_turns(table, &set("BenchD1", self.args.d1, 384), writes, round)
+            .await
+    }
+
+    /// Restores of both sets from every format and compression.
+    pub async fn restore_by_codec(&self, table: &mut Table, round: usize) -> Result<(), Failure> {
+        for source in [
+            set("BenchD1", self.args.d1, 384),
+            set("BenchD2", self.args.d2, 1536),
         ] {
-            let archive = self.archive("BenchLoad", (format, codec)).await?;
-            self.drop_collection("BenchCopy").await?;
-            let words = ["restore", "BenchCopy", archive.to_str().unwrap_or_default()];
-            let name = format!("restore {}/{}", format.name(), codec.name());
-            table.add(&name, ceiling, 0.92, self.server.measure(&words));
+            let writes =
+                FORMATS.map(|format| Codec::ALL.map(|codec| Write::Restore(format, codec)));
+            self.write_in_turns(table, &source, writes.concat(), round)
+                .await?;
         }
         Ok(())
     }
+
+    /// Measures these writes and their ceiling. Each meets a server that holds the same data, and the order changes with
+    /// the round: a server is slower while it still sorts what was written before.
+    async fn write_in_turns(
+        &self,
+        table: &mut Table,
+        source: &DataSet,
+        mut writes: Vec<Write>,
+        round: usize,
+    ) -> Result<(), Failure> {
+        let name = source.collection.trim_start_matches("Bench");
+        let ceiling = format!("{name} load, index skipped, encoded before");
+        writes.insert(0, Write::Load);
+        let turn = (round - 1) % writes.len();
+        writes.rotate_left(turn);
+        for write in writes {
+            self.drop_collection("BenchCopy").await?;
+            match write {
+                Write::Load => {
+                    self.create(&set("BenchCopy", source.objects, source.dimensions))
+                        .await?;
+                    let words = [
+                        "load",
+                        "BenchCopy",
+                        &source.objects.to_string(),
+                        &source.dimensions.to_string(),
+                    ];
+                    table.add(&ceiling, "", 0.0, self.server.measure(&words));
+                }
+                Write::Restore(format, codec) => {
+                    let archive = self.archive(&source.collection, (format, codec)).await?;
+                    let words = ["restore", "BenchCopy", archive.to_str().unwrap_or_default()];
+                    let row = format!("{name} restore {}/{}", format.name(), codec.name());
+                    table.add(&row, &ceiling, 0.92, self.server.measure(&words));
+                    archive.parent().map(std::fs::remove_dir_all).transpose()?;
+                }
+                Write::Copy => {
+                    let measured = self
+                        .server
+                        .measure(&["copy", "BenchCopy", &source.collection]);
+                    table.add(&format!("{name} copy"), &ceiling, 0.95, measured);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A way to fill a collection.
+#[derive(Clone, Copy)]
+enum Write {
+    /// By a client that sends what was encoded before.
+    Load,
+    Restore(Format, Codec),
+    Copy,
 }

@@ -12,6 +12,7 @@
 )]
 
 mod ceiling;
+mod child;
 mod data;
 mod formats;
 mod measure;
@@ -20,20 +21,19 @@ mod references;
 mod table;
 mod wire;
 
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser;
 use elysiactl::archive::Format;
-use elysiactl::commands::ClearMethod;
 use elysiactl::format::Codec;
 use elysiactl::model::{CollectionName, Tenant};
 use elysiactl::sandbox::{Sandbox, Settings};
 use elysiactl::weaviate::{Client, Connection, GrpcMethod, Role};
 
 use data::{DataSet, Ids};
-use measure::{Measured, child, report, report_with};
+use measure::Measured;
 use table::Table;
 
 #[derive(Parser)]
@@ -56,7 +56,7 @@ struct Args {
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, formats, ids, load, index, references (comma-separated)
+    /// What to measure: read, formats, restores, codecs, ids, load, index, references (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',
@@ -71,7 +71,7 @@ fn main() -> Result<(), Failure> {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let runtime = elysiactl::engine::threads()?;
     match words.split_first() {
-        Some((first, rest)) if first == "child" => runtime.block_on(one(rest)),
+        Some((first, rest)) if first == "child" => runtime.block_on(child::one(rest)),
         _ => runtime.block_on(all(Args::parse())),
     }
 }
@@ -103,7 +103,7 @@ impl Server {
     fn measure(&self, words: &[&str]) -> Measured {
         let mut all = vec![self.url.clone(), self.grpc.clone()];
         all.extend(words.iter().map(|word| (*word).to_owned()));
-        child(&all)
+        measure::child(&all)
     }
 }
 
@@ -182,7 +182,7 @@ impl Run {
             set("BenchD2", self.args.d2, 1536),
         );
         self.load(&d1).await?;
-        if wants("read") || wants("formats") {
+        if wants("read") || wants("formats") || wants("codecs") {
             self.load(&d2).await?;
         }
         if wants("ids") {
@@ -214,8 +214,11 @@ impl Run {
         // Apart: what is read while a server still sorts what was written is no measure of reading.
         for round in 1..=self.args.rounds {
             eprintln!("writing, round {round} of {}", self.args.rounds);
-            if wants("formats") {
-                self.restore_by_format(table).await?;
+            if wants("restores") {
+                self.restore_by_format(table, round).await?;
+            }
+            if wants("codecs") {
+                self.restore_by_codec(table, round).await?;
             }
             if wants("load") {
                 self.write(
@@ -292,6 +295,19 @@ impl Run {
         for (name, words, ceiling, goal) in rows {
             table.add(name, ceiling, goal, self.server.measure(words));
         }
+        // `views` is a random 32-bit number.
+        let words = [
+            "select",
+            "BenchD1",
+            "views < 42949673",
+            &self.args.d1.to_string(),
+        ];
+        table.add(
+            "D1 backup --where, 1 % selected",
+            "D1 backup jsonl zstd",
+            0.0,
+            self.server.measure(&words),
+        );
     }
 
     fn clustered_ids(&self, table: &mut Table) {
@@ -332,7 +348,7 @@ impl Run {
         let ceiling = format!("load, {what}, encoded before");
         self.create(&set(by_hand, self.args.d1, 384)).await?;
         self.drop_collection(by_us).await?;
-        let load = || self.server.measure(&["load", by_hand, &objects]);
+        let load = || self.server.measure(&["load", by_hand, &objects, "384"]);
         let restore = || self.server.measure(&["restore", by_us, archive]);
         // Whoever comes second meets a server that still sorts what the first has written: they take turns.
         let (loaded, restored) = match round % 2 {
@@ -359,7 +375,7 @@ impl Run {
             ..set("BenchIndexLoad", objects, 384)
         };
         self.create(&source).await?;
-        let words = ["load", "BenchIndexLoad", &objects.to_string()];
+        let words = ["load", "BenchIndexLoad", &objects.to_string(), "384"];
         table.add(
             "load, indexed, encoded before",
             "",
@@ -401,6 +417,7 @@ impl Run {
             collection,
             &output,
             format,
+            None,
         )
         .await?;
         let mut entries = std::fs::read_dir(output)?
@@ -461,97 +478,4 @@ impl Run {
         }
         Ok(())
     }
-}
-
-/// One measurement, in a process of its own.
-async fn one(words: &[String]) -> Result<(), Failure> {
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let [url, grpc, work, collection, rest @ ..] = &words[..] else {
-        return Err("too few words".into());
-    };
-    let server = Server {
-        url: (*url).to_owned(),
-        grpc: (*grpc).to_owned(),
-    };
-    let connection = server.connection();
-    let folder = tempfile::tempdir()?;
-    match (*work, rest) {
-        ("discard", [lanes, limit]) => {
-            let (client, lanes, limit) = (server.client().await?, lanes.parse()?, limit.parse()?);
-            report(ceiling::discard(client, collection, lanes, limit, false)).await;
-        }
-        ("load", [objects]) => {
-            let objects = objects.parse()?;
-            let messages: Vec<_> = set(collection, objects, 384).batches(1_000).collect();
-            let client = server.client().await?;
-            report(async move {
-                ceiling::send(client, GrpcMethod::BatchObjects, messages.into_iter(), 4).await?;
-                Ok::<u64, elysiactl::error::Error>(objects)
-            })
-            .await;
-        }
-        ("delete", []) => {
-            let client = server.client().await?;
-            let ids = ceiling::ids(&client, collection).await?;
-            let objects = ids.len() as u64;
-            let messages: Vec<_> = ids
-                .chunks(1_000)
-                .map(|ids| wire::delete(collection, ids))
-                .collect();
-            report(async move {
-                ceiling::send(client, GrpcMethod::BatchDelete, messages.into_iter(), 2).await?;
-                Ok::<u64, elysiactl::error::Error>(objects)
-            })
-            .await;
-        }
-        ("backup", [format, workers, journal]) => {
-            let session =
-                ours::session(folder.path(), workers.parse().ok(), *journal == "journal")?;
-            let (format, codec) = format.split_once('/').ok_or("no compression")?;
-            let format = (Format::parse(format)?, Codec::parse(codec)?);
-            let output = folder.path().join("out");
-            let work = ours::backup(&session, &connection, collection, &output, format);
-            report_with(work, Some(&output)).await;
-        }
-        ("restore", [archive]) => {
-            let session = ours::session(folder.path(), None, true)?;
-            report(ours::restore(
-                &session,
-                &connection,
-                (Path::new(archive), false),
-                collection,
-            ))
-            .await;
-        }
-        ("append" | "replace", [objects]) => {
-            let bare = references::Bare::at(&server);
-            report(bare.refer(work, collection, objects.parse()?)).await;
-        }
-        ("refer", [archive, objects, merge]) => {
-            let heard = Arc::new(references::SecondPass {
-                objects: objects.parse()?,
-                began: OnceLock::new(),
-            });
-            let mut session = ours::session(folder.path(), None, true)?;
-            session.reporter = heard.clone();
-            let archive = (Path::new(archive), *merge == "merge");
-            let objects = ours::restore(&session, &connection, archive, collection).await?;
-            let began = heard.began.get().ok_or("no second pass was seen")?;
-            began.report(objects);
-        }
-        ("clear", [method, objects]) => {
-            let session = ours::session(folder.path(), None, true)?;
-            let (method, objects) = (ClearMethod::parse(method)?, objects.parse()?);
-            report(ours::clear(
-                &session,
-                &connection,
-                collection,
-                method,
-                objects,
-            ))
-            .await;
-        }
-        _ => return Err(format!("unknown work `{work}`").into()),
-    }
-    Ok(())
 }

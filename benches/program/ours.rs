@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use elysiactl::archive::{Format, Reading};
 use elysiactl::commands::{
-    self, BackupRequest, ClearMethod, ClearRequest, RestoreRequest, Session, Unfinished,
+    self, BackupRequest, ClearMethod, ClearRequest, RestoreRequest, Session, Subset, Unfinished,
 };
 use elysiactl::engine::Stop;
 use elysiactl::error::Result;
@@ -62,6 +62,7 @@ pub async fn backup(
     collection: &str,
     folder: &Path,
     (format, codec): (Format, Codec),
+    filter: Option<&str>,
 ) -> Result<u64> {
     let request = BackupRequest {
         connection: connection.clone(),
@@ -79,7 +80,10 @@ pub async fn backup(
         keep_last: None,
         delivery: None,
         tenants: Vec::new(),
-        subset: Default::default(),
+        subset: Subset {
+            filter: filter.map(str::to_owned),
+            ..Subset::default()
+        },
         inactive: elysiactl::commands::Inactive::Refuse,
     };
     let outcome = commands::backup(session, &request).await?;
@@ -112,6 +116,14 @@ pub async fn restore(
         retry: None,
     };
     let outcome = commands::restore(session, &request).await?;
+    assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);
+    Ok(outcome.tally.accepted)
+}
+
+pub async fn copy(session: &Session, server: &Connection, from: &str, to: &str) -> Result<u64> {
+    let mut request = support::copy_request(server, server, to);
+    request.collection = CollectionName::parse(from)?;
+    let outcome = commands::copy(session, &request).await?;
     assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);
     Ok(outcome.tally.accepted)
 }

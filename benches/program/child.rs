@@ -1,0 +1,125 @@
+//! The work of a child process, which makes one measurement.
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use elysiactl::archive::Format;
+use elysiactl::commands::ClearMethod;
+use elysiactl::format::Codec;
+use elysiactl::weaviate::GrpcMethod;
+
+use crate::measure::{report, report_with};
+use crate::{Failure, JSON_LINES, Server, ceiling, ours, references, set, wire};
+
+/// One measurement, in a process of its own.
+pub async fn one(words: &[String]) -> Result<(), Failure> {
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let [url, grpc, work, collection, rest @ ..] = &words[..] else {
+        return Err("too few words".into());
+    };
+    let server = Server {
+        url: (*url).to_owned(),
+        grpc: (*grpc).to_owned(),
+    };
+    let connection = server.connection();
+    let folder = tempfile::tempdir()?;
+    match (*work, rest) {
+        ("discard", [lanes, limit]) => {
+            let (client, lanes, limit) = (server.client().await?, lanes.parse()?, limit.parse()?);
+            report(ceiling::discard(client, collection, lanes, limit, false)).await;
+        }
+        ("load", [objects, dimensions]) => {
+            let objects = objects.parse()?;
+            let messages: Vec<_> = set(collection, objects, dimensions.parse()?)
+                .batches(1_000)
+                .collect();
+            let client = server.client().await?;
+            report(async move {
+                ceiling::send(client, GrpcMethod::BatchObjects, messages.into_iter(), 4).await?;
+                Ok::<u64, elysiactl::error::Error>(objects)
+            })
+            .await;
+        }
+        ("delete", []) => {
+            let client = server.client().await?;
+            let ids = ceiling::ids(&client, collection).await?;
+            let objects = ids.len() as u64;
+            let messages: Vec<_> = ids
+                .chunks(1_000)
+                .map(|ids| wire::delete(collection, ids))
+                .collect();
+            report(async move {
+                ceiling::send(client, GrpcMethod::BatchDelete, messages.into_iter(), 2).await?;
+                Ok::<u64, elysiactl::error::Error>(objects)
+            })
+            .await;
+        }
+        ("backup", [format, workers, journal]) => {
+            let session =
+                ours::session(folder.path(), workers.parse().ok(), *journal == "journal")?;
+            let (format, codec) = format.split_once('/').ok_or("no compression")?;
+            let format = (Format::parse(format)?, Codec::parse(codec)?);
+            let output = folder.path().join("out");
+            let work = ours::backup(&session, &connection, collection, &output, format, None);
+            report_with(work, Some(&output)).await;
+        }
+        ("select", [filter, objects]) => {
+            let (session, objects) = (ours::session(folder.path(), None, true)?, objects.parse()?);
+            let output = folder.path().join("out");
+            let work = ours::backup(
+                &session,
+                &connection,
+                collection,
+                &output,
+                JSON_LINES,
+                Some(filter),
+            );
+            // The rate counts the objects that are read.
+            report_with(async { work.await.map(|_| objects) }, Some(&output)).await;
+        }
+        ("copy", [source]) => {
+            let session = ours::session(folder.path(), None, true)?;
+            report(ours::copy(&session, &connection, source, collection)).await;
+        }
+        ("restore", [archive]) => {
+            let session = ours::session(folder.path(), None, true)?;
+            report(ours::restore(
+                &session,
+                &connection,
+                (Path::new(archive), false),
+                collection,
+            ))
+            .await;
+        }
+        ("append" | "replace", [objects]) => {
+            let bare = references::Bare::at(&server);
+            report(bare.refer(work, collection, objects.parse()?)).await;
+        }
+        ("refer", [archive, objects, merge]) => {
+            let heard = Arc::new(references::SecondPass {
+                objects: objects.parse()?,
+                began: OnceLock::new(),
+            });
+            let mut session = ours::session(folder.path(), None, true)?;
+            session.reporter = heard.clone();
+            let archive = (Path::new(archive), *merge == "merge");
+            let objects = ours::restore(&session, &connection, archive, collection).await?;
+            let began = heard.began.get().ok_or("no second pass was seen")?;
+            began.report(objects);
+        }
+        ("clear", [method, objects]) => {
+            let session = ours::session(folder.path(), None, true)?;
+            let (method, objects) = (ClearMethod::parse(method)?, objects.parse()?);
+            report(ours::clear(
+                &session,
+                &connection,
+                collection,
+                method,
+                objects,
+            ))
+            .await;
+        }
+        _ => return Err(format!("unknown work `{work}`").into()),
+    }
+    Ok(())
+}
