@@ -4,6 +4,7 @@
 //!
 //! Only collections whose names begin with `ElysiactlLive` are made and removed.
 
+use support::matrix::{COPIES, archives};
 use support::{real_server, session_for_real_server};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -14,8 +15,13 @@ async fn every_kind_of_collection_comes_to_another_server_equal_or_is_refused_by
         "ELYSIACTL_TEST_TARGET_URL",
         "ELYSIACTL_TEST_TARGET_GRPC_URL",
     );
-    let bad =
-        support::matrix::table_across((&from, &to), "ElysiactlLiveKind", session_for_real_server)
-            .await;
+    let ways = [archives(), COPIES.to_vec()].concat();
+    let bad = support::matrix::table_across(
+        (&from, &to),
+        &ways,
+        "ElysiactlLiveKind",
+        session_for_real_server,
+    )
+    .await;
     assert!(bad.is_empty(), "{}", bad.join("\n"));
 }

@@ -147,3 +147,17 @@ async fn a_lane_ends_even_if_a_page_is_larger_than_its_budget() {
     assert!(keys.iter().all(|key| *key <= middle));
     sandbox.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_collection_is_copied_equal() {
+    let start = || {
+        Sandbox::start(Settings {
+            ttl_schedule: true,
+            ..Settings::default()
+        })
+    };
+    let (from, to) = (start().await.unwrap(), start().await.unwrap());
+    let ends = (&from.connection(), &to.connection());
+    let bad = support::matrix::table_across(ends, &support::matrix::COPIES, "Kind", session).await;
+    assert!(bad.is_empty(), "{}", bad.join("\n"));
+}

@@ -62,36 +62,101 @@ table! {
     parquet_conforms_in_an_object_store: "parquet" at "s3://backups/nightly";
 }
 
-/// Those that fill different columns. On a local disk the table of `roundtrip` has all kinds.
-const KINDS: [&str; 7] = [
-    "an empty collection",
-    "every data type",
-    "numbers at their limits",
-    "dates of any precision",
-    "legacy and named vectors",
-    "multi-vectors",
-    "tenants with their states",
-];
+/// Backs up these collections to the store in every format and compression, and passes the archives to `check`.
+fn in_every_layout(desk: &Desk, what: &str, check: impl Fn(&str)) {
+    for format in ["jsonl", "parquet"] {
+        for codec in ["none", "gzip", "zstd", "lz4"] {
+            let words = format!(
+                "col backup {what} -o s3://backups/{format}-{codec} --activate-tenants --format {format} --compression {codec} --state-dir {format}-{codec}"
+            );
+            check(&desk.run(&words).with(0).stdout.replace('\n', " "));
+        }
+    }
+}
 
+/// On a local disk, the table of `roundtrip` does the same.
 #[test]
-fn collections_of_different_kinds_come_back_from_an_object_store() {
+fn every_kind_of_collection_comes_back_from_an_object_store() {
     let desk = Desk::with(0);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let connection = desk.world.sandbox.connection();
-    let names = runtime.block_on(support::matrix::make(&connection, &KINDS));
-    for format in ["jsonl", "parquet"] {
-        let words =
-            format!("col backup Kind* -o s3://backups --activate-tenants --format {format}");
-        let archives = desk.run(&words).with(0).stdout.replace('\n', " ");
+    let names = runtime.block_on(support::matrix::make_all(&connection, "Kind"));
+    in_every_layout(&desk, "Kind*", |archives| {
         let other = World::new(Settings::default());
         let mut restore = other.command(&format!("col restore {archives}"));
         restore.envs(desk.store.environment());
         start(restore).wait().with(0);
         for name in &names {
             let (from, to) = (desk.world.store(), other.store());
-            assert!(from.dump(name) == to.dump(name), "{name} as {format}");
+            assert!(from.dump(name) == to.dump(name), "{name} of {archives}");
             assert_eq!(from.definition(name), to.definition(name));
         }
+    });
+}
+
+#[test]
+#[ignore = "needs a server: set ELYSIACTL_TEST_URL"]
+fn every_kind_of_a_real_server_comes_back_from_an_object_store() {
+    let desk = Desk::with(0);
+    let server = support::real_server("ELYSIACTL_TEST_URL", "ELYSIACTL_TEST_GRPC_URL");
+    let at = format!(
+        "--url {} --grpc-url {} --transport auto",
+        server.url,
+        server.grpc_url.as_ref().unwrap()
+    );
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let names = runtime.block_on(support::matrix::make_all(&server, "ElysiactlLiveStore"));
+    let (originals, copies) = (names.join(" "), names.join("Back ") + "Back");
+    in_every_layout(&desk, &format!("{originals} --verify {at}"), |archives| {
+        desk.run(&format!(
+            "col restore {archives} --name-suffix Back --verify {at}"
+        ))
+        .with(0);
+        desk.run(&format!("col rm {copies} --force {at}")).with(0);
+    });
+    desk.run(&format!("col rm {originals} --force {at}"))
+        .with(0);
+}
+
+/// For Azure Blob Storage and Google Cloud Storage, or their emulators. Their variables are passed on.
+#[test]
+#[ignore = "needs a store: set ELYSIACTL_TEST_STORE to an address such as az://CONTAINER/FOLDER"]
+fn another_object_store_conforms() {
+    let destination = std::env::var("ELYSIACTL_TEST_STORE").unwrap();
+    let is_of_store = |name: &str| ["AZUR", "GOOGLE_"].iter().any(|it| name.starts_with(it));
+    let desk = Desk {
+        variables: std::env::vars()
+            .filter(|(name, _)| is_of_store(name))
+            .collect(),
+        ..Desk::with(OBJECTS)
+    };
+    for format in ["jsonl", "parquet"] {
+        conforms(&desk, &destination, format, "zstd");
+    }
+    desk.run(&format!(
+        "col backup Article -o {destination} --verify --keep-last 1"
+    ))
+    .with(0);
+    let listed = desk
+        .run(&format!("backups ls --from {destination}"))
+        .with(0);
+    assert_eq!(listed.stdout.matches("Article").count(), 1, "{listed:#?}");
+}
+
+#[test]
+fn the_recipes_of_the_manual_work() {
+    for page in [
+        include_str!("../../README.md"),
+        include_str!("../../docs/howto/object-stores.md"),
+    ] {
+        let desk = Desk::with(30);
+        let commands = page
+            .lines()
+            .filter_map(|line| line.strip_prefix("elysiactl "));
+        for words in commands.filter(|words| words.contains("s3://")) {
+            desk.run(words).with(0);
+        }
+        desk.world.assert_equal("Article", "Restored");
     }
 }
 

@@ -13,6 +13,8 @@ use crate::object_store::{BUCKET, ObjectStore, StoreFault};
 pub struct Desk {
     pub world: World,
     pub store: ObjectStore,
+    /// More variables for the program.
+    pub variables: Vec<(String, String)>,
 }
 
 impl Desk {
@@ -21,12 +23,15 @@ impl Desk {
         Desk {
             world: World::with(objects),
             store: ObjectStore::start(),
+            variables: Vec::new(),
         }
     }
 
     pub fn command(&self, words: &str) -> Command {
         let mut command = self.world.command(words);
-        command.envs(self.store.environment());
+        command
+            .envs(self.store.environment())
+            .envs(self.variables.clone());
         command
     }
 

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use elysiactl::archive::Format;
 use elysiactl::commands::{
-    BackupRequest, DiffRequest, End, Inactive, Outcome, Session, backup, diff, restore_group,
-    verify,
+    BackupRequest, CopyRequest, DiffRequest, End, Inactive, Outcome, Session, backup, copy_group,
+    diff, restore_group, verify,
 };
 use elysiactl::error::{Error, Kind as ErrorKind};
 use elysiactl::format::Codec;
@@ -20,13 +20,33 @@ use elysiactl::weaviate::{Connection, Transport};
 use kinds::Kind;
 use server::{Seen, Server};
 
-pub const LAYOUTS: [(&str, Format, Codec); 5] = [
-    ("json", Format::Json, Codec::None),
-    ("json -z", Format::Json, Codec::Gzip),
-    ("jsonl", Format::Jsonl, Codec::Zstd),
-    ("jsonl lz4", Format::Jsonl, Codec::Lz4),
-    ("parquet", Format::Parquet, Codec::Zstd),
-];
+/// How a collection gets to its target: a column of the table.
+#[derive(Clone, Copy, Debug)]
+pub enum Way {
+    Archive(Format, Codec, Transport),
+    Copy(Transport),
+}
+
+pub const COPIES: [Way; 2] = [Way::Copy(Transport::Rest), Way::Copy(Transport::Grpc)];
+
+/// Every format with every compression. The protocols alternate, so each format meets both.
+pub fn archives() -> Vec<Way> {
+    let formats = [Format::Json, Format::Jsonl, Format::Parquet].into_iter();
+    let layouts = formats.flat_map(|format| Codec::ALL.map(|codec| (format, codec)));
+    let ways = layouts.zip(PROTOCOLS.iter().cycle());
+    ways.map(|((format, codec), (_, transport))| Way::Archive(format, codec, *transport))
+        .collect()
+}
+
+impl Way {
+    fn heading(self) -> [String; 3] {
+        let (what, codec, transport) = match self {
+            Way::Archive(format, codec, transport) => (format.name(), codec.name(), transport),
+            Way::Copy(transport) => ("copy", "", transport),
+        };
+        [what, codec, &format!("{transport:?}")].map(|word| format!("{word:9}"))
+    }
+}
 
 /// Each protocol is a column of the table.
 pub const PROTOCOLS: [(&str, Transport); 2] =
@@ -49,6 +69,7 @@ struct Route {
     to: Server,
     /// True if both are the same server: the collection is deleted in between.
     is_round_trip: bool,
+    ways: Vec<Way>,
 }
 
 /// Prints the whole table for one server; returns the cells that are not equal.
@@ -61,28 +82,30 @@ pub async fn table(
         from: Server::at(connection).await,
         to: Server::at(connection).await,
         is_round_trip: true,
+        ways: archives(),
     };
     route.table(class, new_session).await
 }
 
-/// Makes collections of these kinds, and gives their names.
-pub async fn make(connection: &Connection, wanted: &[&str]) -> Vec<String> {
+/// Makes collections of all kinds that come back completely. Returns their names, which start with `prefix`.
+pub async fn make_all(connection: &Connection, prefix: &str) -> Vec<String> {
     let server = Server::at(connection).await;
     let mut names = Vec::new();
     for kind in kinds::all() {
-        if wanted.contains(&kind.name) {
-            let name = format!("Kind{}", names.len());
+        if kind.exit_code == 0 && !kind.may_be_refused && server.version >= kind.since {
+            let name = format!("{prefix}{}", names.len());
+            server.delete_group(&kind, &name).await;
             server.build(&kind, &name).await.unwrap();
-            names.push(name);
+            names.extend(kind.names(&name));
         }
     }
-    assert_eq!(names.len(), wanted.len(), "a kind has another name");
     names
 }
 
 /// Prints the whole table for two servers.
 pub async fn table_across(
     (from, to): (&Connection, &Connection),
+    ways: &[Way],
     class: &str,
     new_session: impl Fn(&Path) -> Session,
 ) -> Vec<String> {
@@ -90,6 +113,7 @@ pub async fn table_across(
         from: Server::at(from).await,
         to: Server::at(to).await,
         is_round_trip: false,
+        ways: ways.to_vec(),
     };
     route.table(class, new_session).await
 }
@@ -98,10 +122,14 @@ impl Route {
     async fn table(&self, class: &str, new_session: impl Fn(&Path) -> Session) -> Vec<String> {
         let (from, to) = (self.from.version, self.to.version);
         println!("from {from:?} to {to:?}");
-        let columns = LAYOUTS.map(|(name, ..)| format!("{name:18}"));
-        println!("{:34}{}", "kind", columns.concat());
-        let columns = LAYOUTS.map(|_| PROTOCOLS.map(|(name, _)| format!("{name:9}")).concat());
-        println!("{:34}{}", "", columns.concat());
+        for line in 0..3 {
+            let columns: String = self
+                .ways
+                .iter()
+                .map(|way| way.heading()[line].clone())
+                .collect();
+            println!("{:34}{columns}", "");
+        }
         let mut bad = Vec::new();
         for kind in kinds::all() {
             self.row(&kind, class, &new_session, &mut bad).await;
@@ -129,21 +157,18 @@ impl Route {
         let before = self.from.look_at_group(kind, class).await;
         assert_eq!(before[0].objects.len(), kind.objects.len(), "{}", kind.name);
         let mut reasons = Vec::new();
-        for (name, format, codec) in LAYOUTS {
-            for (protocol, transport) in PROTOCOLS {
-                let layout = (format, codec, transport);
-                let cell = self.cell(kind, class, layout, new_session, &before).await;
-                row += &format!("{:9}", cell.word());
-                match cell {
-                    Cell::Equal => {}
-                    Cell::Refused(why) => reasons.push(why),
-                    Cell::Differs(why) => {
-                        reasons.push(why.clone());
-                        bad.push(format!("{} as {name} over {protocol}: {why}", kind.name));
-                        // The next layout starts with the same collection.
-                        self.from.delete_group(kind, class).await;
-                        self.from.build(kind, class).await.unwrap();
-                    }
+        for way in &self.ways {
+            let cell = self.cell(kind, class, *way, new_session, &before).await;
+            row += &format!("{:9}", cell.word());
+            match cell {
+                Cell::Equal => {}
+                Cell::Refused(why) => reasons.push(why),
+                Cell::Differs(why) => {
+                    reasons.push(why.clone());
+                    bad.push(format!("{} as {way:?}: {why}", kind.name));
+                    // The next layout starts with the same collection.
+                    self.from.delete_group(kind, class).await;
+                    self.from.build(kind, class).await.unwrap();
                 }
             }
         }
@@ -156,29 +181,49 @@ impl Route {
         &self,
         kind: &Kind,
         class: &str,
-        (format, codec, transport): (Format, Codec, Transport),
+        way: Way,
         new_session: &impl Fn(&Path) -> Session,
         before: &[Seen],
     ) -> Cell {
         let folder = crate::memory_folder();
         let session = new_session(&folder.path().join("state"));
+        let (Way::Archive(.., transport) | Way::Copy(transport)) = way;
         let over = |server: &Server| Connection {
             transport,
             ..server.connection.clone()
         };
-        let out = folder.path().join("out");
-        let mut requests = Vec::new();
-        for (name, before) in kind.names(class).iter().zip(before) {
-            let mut request = crate::backup_request(&over(&self.from), name, &out);
-            (request.format, request.codec, request.inactive) = (format, codec, Inactive::Activate);
-            let archive = match saved(&session, &request, before).await {
-                Ok(archive) => archive,
-                Err(why) => return Cell::Differs(why),
-            };
-            requests.push(crate::restore_request(&over(&self.to), &archive, None));
-        }
-        self.to.delete_group(kind, class).await;
-        match restore_group(&session, &requests).await {
+        let outcome = match way {
+            Way::Archive(format, codec, _) => {
+                let out = folder.path().join("out");
+                let mut requests = Vec::new();
+                for (name, before) in kind.names(class).iter().zip(before) {
+                    let mut request = crate::backup_request(&over(&self.from), name, &out);
+                    (request.format, request.codec, request.inactive) =
+                        (format, codec, Inactive::Activate);
+                    let archive = match saved(&session, &request, before).await {
+                        Ok(archive) => archive,
+                        Err(why) => return Cell::Differs(why),
+                    };
+                    requests.push(crate::restore_request(&over(&self.to), &archive, None));
+                }
+                self.to.delete_group(kind, class).await;
+                restore_group(&session, &requests).await
+            }
+            Way::Copy(_) => {
+                let request = |name: &String| {
+                    let request = crate::copy_request(&over(&self.from), &over(&self.to), name);
+                    CopyRequest {
+                        collection: request.name.clone(),
+                        inactive: Inactive::Activate,
+                        ..request
+                    }
+                };
+                let requests: Vec<_> = kind.names(class).iter().map(request).collect();
+                self.to.delete_group(kind, class).await;
+                Box::pin(copy_group(&session, &requests)).await
+            }
+        };
+        match outcome {
             Err(error) if self.may_refuse(kind, &error) => match self.to.has(class).await {
                 true => Cell::Differs(format!("refused, but made: {error}")),
                 false => Cell::Refused(error.to_string()),
