@@ -171,6 +171,34 @@ fn metrics_are_served_during_a_job_and_a_slow_scraper_does_not_delay_it() {
 }
 
 #[test]
+#[ignore = "installs the parser of Prometheus from the Python package index"]
+fn the_parser_of_prometheus_accepts_the_metrics() {
+    let retries = |module: &str, text: &str| {
+        let script = format!(
+            "import sys; from prometheus_client.{module} import text_string_to_metric_families as parse; \
+            print(sum(s.value for f in parse(sys.argv[1]) for s in f.samples if s.name == 'elysiactl_retries_total'))"
+        );
+        let arguments = ["-c", &script, text].map(std::ffi::OsStr::new);
+        let printed = support::python::with_arguments(env!("CARGO_TARGET_TMPDIR"), &arguments);
+        printed.unwrap().trim().parse::<f64>().unwrap()
+    };
+    let world = World::with(230);
+    let rule = Rule::new("GET", PAGES, When::Nth(1..=1), support::unavailable());
+    world.sandbox.faults().add(rule);
+    let words = "col backup Article --batch-size 40 --workers 1 --metrics-listen 0 --metrics-file jobs.prom";
+    let running = world.start_held(words, 4, ("GET", PAGES));
+    let (_, served) = get(
+        running.says("/metrics\n").split('/').nth(2).unwrap(),
+        "/metrics",
+    );
+    world.sandbox.faults().clear();
+    running.wait().with(0);
+    let written = std::fs::read_to_string(world.at("jobs.prom")).unwrap();
+    assert_eq!(retries("openmetrics.parser", &served), 1.0);
+    assert_eq!(retries("parser", &written), 1.0);
+}
+
+#[test]
 fn an_address_in_use_is_an_error_before_the_job() {
     let world = World::with(1);
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -217,3 +217,33 @@ async fn a_group_under_new_names_equals_its_archives() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_moves_has_the_same_result_from_every_moment() {
+    let sandbox = server().await;
+    let end = dump(&sandbox);
+    let scene = Scene::new(Deed::GroupMigration(&COLLECTIONS), StoreKind::File, 4);
+    let (outcome, pictures) = scene.photographed(&sandbox).await;
+    assert_eq!(outcome.unwrap().exit_code, 0);
+    for picture in &pictures {
+        let (sandbox, moment) = (scene.put_back(picture).await, &picture.moment);
+        let outcome = scene.run_silently(&sandbox.connection()).await;
+        let outcome = outcome.unwrap_or_else(|error| panic!("{moment}: {error}"));
+        assert_eq!(outcome.exit_code, 0, "{moment}: {outcome:?}");
+        for (name, mut objects) in COLLECTIONS.into_iter().zip(end.clone()) {
+            for (object, to) in (0..objects.len()).flat_map(|at| COLLECTIONS.map(|to| (at, to))) {
+                let text = &mut objects[object].properties;
+                *text = text.replace(&format!("/{to}/"), &format!("/{to}Copy/"));
+            }
+            let (store, copy) = (sandbox.store(), format!("{name}Copy"));
+            assert!(store.dump(&copy) == objects, "{moment}: {copy} differs");
+            assert_eq!(store.aliases()[&format!("{name}Current")], copy);
+            assert!(store.read_only_shards(name).is_empty(), "{moment}");
+        }
+    }
+    println!(
+        "move of four collections with references: {0} of {0} crash points",
+        pictures.len()
+    );
+    assert!(pictures.len() >= LEAST_PICTURES);
+}

@@ -132,7 +132,7 @@ async fn resume_all(scene: &Scene, pictures: &[Picture], end: &End) {
         Deed::Restore(_) => "restore".to_owned(),
         Deed::Clear(method) => format!("clear {}", method.name()),
         Deed::Group(_) => "restore of a group".to_owned(),
-        Deed::Copy | Deed::Migration => "copy".to_owned(),
+        Deed::Copy | Deed::Migration | Deed::GroupMigration(_) => "copy".to_owned(),
     };
     println!(
         "{verb} over {:?}, {} lanes, {} store: {sound} of {} crash points",
@@ -174,7 +174,7 @@ pub fn check_batches(scene: &Scene, picture: &Picture, ear: &Ear, moment: &str) 
     let there = match scene.deed {
         Deed::Restore(_) => stored_in(picture, COLLECTION),
         Deed::Copy | Deed::Migration => stored_in(picture, "Copy"),
-        Deed::Backup(..) | Deed::Clear(_) | Deed::Group(_) => 0,
+        Deed::Backup(..) | Deed::Clear(_) | Deed::Group(_) | Deed::GroupMigration(_) => 0,
     };
     let most = ear.kept.lock().unwrap().accepted + u64::from(scene.workers * scene.batch);
     assert!(there <= most, "{moment}: {there} of {most} were there");

@@ -14,6 +14,7 @@ use elysiactl::event::{Event, Reporter, Silent};
 use elysiactl::format::Codec;
 use elysiactl::job::{Tally, Tuning};
 use elysiactl::journal::{Listed, StateDir, StoreKind};
+use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Sandbox, Settings, Snapshot, Store};
 use elysiactl::storage::Local;
 use elysiactl::weaviate::{Connection, Transport};
@@ -35,6 +36,8 @@ pub enum Deed {
     Copy,
     /// The same, with blocked writes and a switch of the alias `Current` at the end.
     Migration,
+    /// Several collections to names that end in `Copy`, with blocked writes and an alias for each.
+    GroupMigration(&'static [&'static str]),
 }
 
 /// A job that can be run repeatedly in the same folder.
@@ -129,25 +132,27 @@ impl Scene {
                 commands::restore_group(&session, &self.group_requests(server, archives)).await
             }
             Deed::Clear(method) => self.clear(&session, server, *method).await,
-            Deed::Copy | Deed::Migration => {
-                commands::copy(&session, &self.copy_request(server)).await
+            Deed::Copy | Deed::Migration | Deed::GroupMigration(_) => {
+                commands::copy_group(&session, &self.copy_requests(server)).await
             }
         }
     }
 
-    fn copy_request(&self, server: &Connection) -> CopyRequest {
+    fn copy_requests(&self, server: &Connection) -> Vec<CopyRequest> {
         let server = self.reach(server);
-        let copy = support::copy_request(&server, &server, "Copy");
+        let migration = |source: &str, prefix: &str| CopyRequest {
+            collection: CollectionName::parse(source).unwrap(),
+            switch_alias: Some(format!("{prefix}Current")),
+            block_writes: Some(BlockWrites {
+                at_most: Duration::from_secs(60),
+                stays: false,
+            }),
+            ..support::copy_request(&server, &server, &format!("{prefix}Copy"))
+        };
         match self.deed {
-            Deed::Migration => CopyRequest {
-                switch_alias: Some("Current".to_owned()),
-                block_writes: Some(BlockWrites {
-                    at_most: Duration::from_secs(60),
-                    stays: false,
-                }),
-                ..copy
-            },
-            _ => copy,
+            Deed::Migration => vec![migration(COLLECTION, "")],
+            Deed::GroupMigration(names) => names.iter().map(|name| migration(name, name)).collect(),
+            _ => vec![support::copy_request(&server, &server, "Copy")],
         }
     }
 
@@ -200,8 +205,8 @@ impl Scene {
             Deed::Group(archives) => {
                 commands::restore_group(&session, &self.group_requests(&server, archives)).await
             }
-            Deed::Copy => commands::copy(&session, &self.copy_request(&server)).await,
-            Deed::Migration => {
+            Deed::Copy => commands::copy_group(&session, &self.copy_requests(&server)).await,
+            Deed::Migration | Deed::GroupMigration(_) => {
                 // Blocked shards, settings and the alias are changed with this method.
                 let watching = camera.clone();
                 sandbox.on_request(move |request| {
@@ -210,7 +215,7 @@ impl Scene {
                         watching.shoot(format!("{when} PUT {}", request.path));
                     }
                 });
-                commands::copy(&session, &self.copy_request(&server)).await
+                commands::copy_group(&session, &self.copy_requests(&server)).await
             }
             Deed::Clear(method) => {
                 // All effects of this job are on the server, so a picture is taken before and after each request.

@@ -4,8 +4,6 @@
 //! The libraries come from the Python package index into a folder below `target/`, once. So these tests run only when they
 //! are asked for, as `.ci/run` does: `cargo test --test parquet -- --ignored`.
 
-mod python;
-
 use std::path::{Path, PathBuf};
 
 use elysiactl::archive::Format;
@@ -15,6 +13,15 @@ use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
 use support::{backup_request, folder_and_session, restore_request};
 use uuid::Uuid;
+
+/// Runs `readers.py`: what it printed, or why the archive is not equal to the document.
+fn compare(parts: &Path, document: &Path) -> Result<String, String> {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/parquet/readers.py");
+    support::python::with_arguments(
+        env!("CARGO_TARGET_TMPDIR"),
+        &[&script, parts, document].map(Path::as_os_str),
+    )
+}
 
 fn definition() -> Value {
     let property = |name: &str, data_type: &str| json!({"name": name, "dataType": [data_type]});
@@ -79,12 +86,12 @@ async fn pyarrow_pandas_duckdb_and_polars_read_what_was_backed_up() {
         files > 1,
         "one part does not show that all have the same columns"
     );
-    let said = python::compare(&parts, &document).unwrap();
+    let said = compare(&parts, &document).unwrap();
     assert_eq!(said.matches("2000 objects are equal").count(), 4, "{said}");
 
     objects[1_234]["vectors"]["small"][1] = json!(0.100_000_01);
     std::fs::write(&document, json!({"objects": objects}).to_string()).unwrap();
-    let said = python::compare(&parts, &document).unwrap_err();
+    let said = compare(&parts, &document).unwrap_err();
     assert!(said.contains("vector:small"), "one number differs: {said}");
 }
 
@@ -93,6 +100,6 @@ async fn pyarrow_pandas_duckdb_and_polars_read_what_was_backed_up() {
 async fn an_archive_without_objects_is_a_table_without_rows() {
     let folder = tempfile::tempdir().unwrap();
     let (parts, document) = archive_of(folder.path(), &[]).await;
-    let said = python::compare(&parts, &document).unwrap();
+    let said = compare(&parts, &document).unwrap();
     assert_eq!(said.matches("0 objects are equal").count(), 4, "{said}");
 }

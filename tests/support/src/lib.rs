@@ -11,6 +11,7 @@ mod checks;
 mod fixture;
 pub mod matrix;
 pub mod program;
+pub mod python;
 mod recorder;
 mod requests;
 mod server;

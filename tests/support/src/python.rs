@@ -1,15 +1,15 @@
 //! Python with the libraries of `requirements.txt`, installed once into a folder below `target/`.
 
+use std::ffi::OsStr;
 use std::fs::{File, create_dir_all, remove_dir_all};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const REQUIREMENTS: &str = include_str!("requirements.txt");
+const REQUIREMENTS: &str = include_str!("../requirements.txt");
 
-/// Runs `readers.py`: what it printed, or why the archive is not equal to the document.
-pub fn compare(parts: &Path, document: &Path) -> Result<String, String> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/parquet/readers.py");
-    run(Command::new(python()).arg(script).args([parts, document]))
+/// Runs Python with these arguments: what it printed, or its error. `target` is `CARGO_TARGET_TMPDIR`.
+pub fn with_arguments(target: &str, arguments: &[&OsStr]) -> Result<String, String> {
+    run(Command::new(python(target)).args(arguments))
 }
 
 fn run(command: &mut Command) -> Result<String, String> {
@@ -22,8 +22,8 @@ fn run(command: &mut Command) -> Result<String, String> {
 }
 
 /// The interpreter. Tests that run at the same time wait for the one that installs.
-fn python() -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("python");
+fn python(target: &str) -> PathBuf {
+    let folder = Path::new(target).join("python");
     create_dir_all(&folder).unwrap();
     let lock = File::create(folder.join("lock")).unwrap();
     lock.lock().unwrap();
@@ -34,14 +34,14 @@ fn python() -> PathBuf {
     }
     let _ = remove_dir_all(&environment);
     install(&environment, &python).unwrap_or_else(|why| {
-        panic!("these tests need python3 with `venv`, and the Python package index to install pyarrow, pandas, duckdb and polars: {why}")
+        panic!("these tests need python3 with `venv`, and the Python package index: {why}")
     });
     std::fs::write(installed, REQUIREMENTS).unwrap();
     python
 }
 
 fn install(environment: &Path, python: &Path) -> Result<(), String> {
-    let requirements = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/parquet/requirements.txt");
+    let requirements = Path::new(env!("CARGO_MANIFEST_DIR")).join("requirements.txt");
     run(Command::new("python3")
         .args(["-m", "venv"])
         .arg(environment))?;
