@@ -1,70 +1,47 @@
 #!/usr/bin/env python3
-"""Takes the pictures of the terminal in this folder, with the real program and its sandbox.
+"""Takes the pictures in this folder, with the real program and its sandbox. Needs tmux and chromium.
 
-    cargo build && pip install rich pyte && python3 docs/pictures/take.py target/debug/elysiactl
+    cargo build && pip install rich && python3 docs/pictures/take.py target/debug/elysiactl
 """
 
 import io
 import os
 import pathlib
-import pty
 import re
-import select
-import signal
+import shlex
 import subprocess
 import sys
 import tempfile
 import time
 
-import pyte
 from rich.console import Console
 from rich.text import Text
 
 WIDTH = 100
 HERE = pathlib.Path(__file__).resolve().parent
-COLORS = {"brown": "yellow", "default": None}
 
 
-def shoot(program, words, env, is_ready):
-    """Runs the program in a terminal and returns its screen as soon as `is_ready(text)`, or at its end."""
-    screen = pyte.Screen(WIDTH, 40)
-    stream = pyte.ByteStream(screen)
-    pid, terminal = pty.fork()
-    if pid == 0:
-        os.execve(program, ["elysiactl", *words], env)
-    deadline = time.monotonic() + 60
-    while time.monotonic() < deadline:
-        if select.select([terminal], [], [], 0.1)[0]:
-            try:
-                stream.feed(os.read(terminal, 65536))
-            except OSError:
-                break
-        if is_ready("\n".join(screen.display)):
-            break
-    os.kill(pid, signal.SIGKILL)
-    os.waitpid(pid, 0)
-    os.close(terminal)
-    return screen
+def shoot(program, command, env, ready):
+    """Runs the program in a terminal and returns its screen as soon as it matches the pattern `ready`."""
 
+    def tmux(*words):
+        return subprocess.check_output(["tmux", "-u", "-S", f"tmux-{abs(hash(command))}", *words], env=env, text=True)
 
-def as_text(command, screen):
-    text = Text.assemble(("$ ", "bold green"), f"elysiactl {command}\n")
-    used = [at for at, line in enumerate(screen.display) if line.strip()]
-    for at in range(max(used) + 1):
-        line = screen.buffer[at]
-        for column in range(len(screen.display[at].rstrip())):
-            cell = line[column]
-            color = COLORS.get(cell.fg, cell.fg)
-            style = " ".join(filter(None, ["bold" if cell.bold else "", color or ""]))
-            text.append(cell.data, style or None)
-        text.append("\n")
-    text.rstrip()
-    return text
+    tmux("new-session", "-d", "-x", str(WIDTH), "-y", "40", f"{shlex.quote(program)} {command}; sleep 60")
+    try:
+        for _ in range(600):
+            screen = Text.from_ansi(tmux("capture-pane", "-p", "-e").rstrip())
+            if re.search(ready, screen.plain):
+                return screen
+            time.sleep(0.1)
+        sys.exit(f"`{command}` never showed `{ready}`:\n{screen.plain}")
+    finally:
+        tmux("kill-server")
 
 
 def save(name, command, screen, replace):
     console = Console(record=True, width=WIDTH, file=io.StringIO(), force_terminal=True)
-    console.print(as_text(command, screen), soft_wrap=True)
+    console.print(Text.assemble(("$ ", "bold green"), f"elysiactl {command}\n", screen), soft_wrap=True)
     svg = console.export_svg(title="", unique_id=name)
     # No fonts from the network.
     svg = re.sub(r"@font-face \{.*?\}\s*", "", svg, flags=re.S).replace("Fira Code, monospace", "monospace")
@@ -73,30 +50,46 @@ def save(name, command, screen, replace):
     (HERE / f"{name}.svg").write_text(svg)
 
 
+def save_report(page, replace):
+    text = page.read_text()
+    for found, shown in replace.items():
+        text = text.replace(found, shown)
+    page.write_text(text)
+    flags = "--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync"
+    flags += " --user-data-dir=browser --hide-scrollbars --window-size=1000,1400" + (" --no-sandbox" if os.geteuid() == 0 else "")
+    subprocess.run(["chromium", *flags.split(), f"--screenshot={HERE / 'report.png'}", page.as_uri()], check=True, capture_output=True)
+
+
+def take_all(program, env, shown):
+    def take(name, command, ready):
+        save(name, command, shoot(program, command, env, ready), shown)
+
+    half = r" [4-6]\d%"
+    backup = [program, *"col backup Article -o nightly --rate 2000/s --report html --resume --verify -q".split()]
+    with subprocess.Popen(backup, env=env) as run:
+        time.sleep(1)
+        take("watch", "jobs watch", half)
+        run.kill()
+    subprocess.run(backup, env=env, check=True)
+    save_report(next(pathlib.Path.cwd().glob("nightly/.*report.html")), shown)
+    take("prompt", "col clear Article", r"\):$")
+    take("error", "col backup Articel -o backups", "hint:")
+    take("progress", "col backup Article -o backups --rate 4000/s", half)
+
+
 def main():
     program = str(pathlib.Path(sys.argv[1]).resolve())
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         os.chdir(folder)
-        env = {"HOME": folder, "TERM": "xterm-256color", "LANG": "C.UTF-8", "COLUMNS": str(WIDTH)}
-        sandbox = subprocess.Popen(
-            [program, "sandbox", "--port", "0", "--objects", "20000"], stdout=subprocess.PIPE, text=True, env=env
-        )
-        try:
-            url = sandbox.stdout.readline().strip()
-            grpc = sandbox.stdout.readline().split()[0]
-            env |= {"WEAVIATE_URL": url, "WEAVIATE_GRPC_URL": grpc}
-            # As long as the address that is shown instead.
-            shown = {url: "http://localhost:8080".ljust(len(url))[: len(url)], folder: "/home/me"}
-            half = lambda text: re.search(r" [4-6]\d%", text)
-            for name, command, is_ready in [
-                ("progress", "col backup Article -o backups --rate 4000/s", half),
-                ("prompt", "col clear Article", lambda text: "): " in text),
-                ("error", "col backup Articel -o backups", lambda _: False),
-            ]:
-                save(name, command, shoot(program, command.split(), env, is_ready), shown)
-        finally:
-            sandbox.terminate()
-            sandbox.wait()
+        env = {"HOME": folder, "PATH": os.environ["PATH"], "TERM": "xterm-256color", "LANG": "C.UTF-8"}
+        with subprocess.Popen([program, "sandbox", "--port", "0", "--objects", "20000"], stdout=subprocess.PIPE, text=True, env=env) as sandbox:
+            try:
+                url = sandbox.stdout.readline().strip()
+                env |= {"WEAVIATE_URL": url, "WEAVIATE_GRPC_URL": sandbox.stdout.readline().split()[0]}
+                # As long as the address that is shown instead.
+                take_all(program, env, {url: "http://localhost:8080".ljust(len(url))[: len(url)], folder: "/home/me"})
+            finally:
+                sandbox.terminate()
 
 
 main()
