@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::job::{Conflicts, LaneId, Receipt, TenantTally, Written};
-use crate::model::{Key, Times};
+use crate::model::Key;
 use crate::pipe::{Applied, Mask, Reject, Suspicion, TimeOuts, Walk};
 use crate::weaviate::write::outcomes::Outcome;
 use crate::weaviate::write::request::Request;
