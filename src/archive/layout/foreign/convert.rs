@@ -13,7 +13,7 @@ use super::values::{
     is_quoted_list, is_uuid, is_vector_column, key_alone, members_of, named, number, plain_text,
     replace_bare_numbers, typed_cell,
 };
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::model::{DataType, Definition, ObjectId, PropertyType, stored_name};
 
 /// What a search says of an object beside its data.
