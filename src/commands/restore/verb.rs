@@ -271,7 +271,7 @@ impl Verb for Restore<'_> {
     async fn ends(&self, pass: Pass, job: &Job, facts: &RestoreFacts) -> Result<Ends> {
         let (mut expected, mut sources, mut sinks) = (0, Vec::new(), Vec::new());
         if pass == Pass::References {
-            let mut sinks = Vec::new();
+            let (mut sources, mut sinks) = (Vec::new(), Vec::new());
             for (member, facts) in self.open(job, facts) {
                 if member.has_references()? {
                     let (source, sink) = member.reference_ends(job, facts)?;
