@@ -196,7 +196,7 @@ impl Cell {
                 }
                 if self.verb.is_copy() {
                     let request = world.copy(connection, self.verb);
-                    commands::copy_questions(&session, &request).await?;
+                    commands::copy_questions(&session, std::slice::from_ref(&request)).await?;
                 }
                 self.run(world, &session, connection, true).await
             }

@@ -10,9 +10,8 @@ use super::{Ask, Barrier, Message, Request};
 use crate::engine::stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
-use crate::job::{Job, Lane, LaneId, Member, Pass, Phase, Place, Step};
+use crate::job::{Job, Lane, LaneId, Pass, Phase, Place, Step};
 use crate::journal::{Entry, JobFolder, Rejects, State, Stopped, Store};
-use crate::pipe::Reject;
 use crate::retry::Progress;
 
 /// The maximum age of `state.json` while batches are committed.
