@@ -19,9 +19,6 @@ mod weaviate_cli;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use secrecy::SecretString;
 
 pub use key_scope::KeyScope;
 pub use request::{OfJob, Request};
@@ -32,6 +29,7 @@ use super::args::globals::Transport;
 use super::args::values::Timeouts;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{HeaderFrom, KeyFrom, Reached};
+use crate::weaviate::{self, Connection};
 use profile::Access;
 pub use profile::HookSettings;
 use secrets::{Credential, Header};
@@ -122,39 +120,6 @@ pub struct Settings {
     pub warnings: Vec<String>,
 }
 
-/// Everything that a client needs, with the secrets.
-#[derive(Clone, Debug)]
-pub struct Connection {
-    /// The address of REST, without a slash at its end.
-    pub url: String,
-    /// The address of gRPC; https means TLS.
-    pub grpc_url: String,
-    /// The API key or token in `Authorization: Bearer …`.
-    pub api_key: Option<SecretString>,
-    /// The file with the key or token, which is read again once after a 401.
-    pub key_file: Option<PathBuf>,
-    /// True if it is an OIDC token and not an API key.
-    pub is_token: bool,
-    /// Headers for every request.
-    pub headers: Vec<(String, SecretString)>,
-    /// A certificate authority to trust in addition to the system's (PEM).
-    pub ca_cert: Option<PathBuf>,
-    /// The client certificate (PEM).
-    pub client_cert: Option<PathBuf>,
-    /// Its private key (PEM).
-    pub client_key: Option<PathBuf>,
-    /// True if the server's certificate is not verified.
-    pub insecure: bool,
-    /// How long to wait for a connection.
-    pub connect_timeout: Duration,
-    /// How long to wait for the next byte while reading.
-    pub read_timeout: Duration,
-    /// How long to wait for the next byte while writing.
-    pub write_timeout: Duration,
-    /// The protocol for objects.
-    pub transport: Transport,
-}
-
 impl Settings {
     /// The address with its origin, for plans and prompts: `http://localhost:8080 (default)`.
     pub fn address(&self) -> String {
@@ -240,10 +205,9 @@ impl Settings {
         let path = |path: &Option<Sourced<PathBuf>>| path.as_ref().map(|path| path.value.clone());
         Ok(Connection {
             url: self.url.value.clone(),
-            grpc_url: self.grpc_url.value.clone(),
+            grpc_url: Some(self.grpc_url.value.clone()),
             api_key: credential.map(Credential::read).transpose()?,
             key_file: credential.and_then(Credential::file).map(PathBuf::from),
-            is_token: matches!(credential, Some(Credential::TokenFile(_))),
             headers: headers.collect::<Result<_>>()?,
             ca_cert: path(&self.ca_cert),
             client_cert: path(&self.client_cert),
@@ -252,7 +216,12 @@ impl Settings {
             connect_timeout: self.timeouts.value.connect,
             read_timeout: self.timeouts.value.read,
             write_timeout: self.timeouts.value.write,
-            transport: self.transport.value,
+            transport: match self.transport.value {
+                Transport::Auto => weaviate::Transport::Auto,
+                Transport::Grpc => weaviate::Transport::Grpc,
+                Transport::Rest => weaviate::Transport::Rest,
+            },
+            allow_degraded: false,
         })
     }
 }

@@ -240,15 +240,12 @@ fn the_key_follows_the_same_precedence() {
         (Some("filekey".into()), "flag --api-key-file".into())
     );
     let connection = home.read(&flags, &[]).connect().unwrap();
-    assert_eq!(
-        (connection.key_file.as_deref(), connection.is_token),
-        (Some(file.path()), false)
-    );
+    assert_eq!(connection.key_file.as_deref(), Some(file.path()));
     let connection = home
         .read(&format!("--token-file {path}"), &both)
         .connect()
         .unwrap();
-    assert!(connection.is_token && connection.api_key.unwrap().expose_secret() == "filekey");
+    assert!(connection.api_key.unwrap().expose_secret() == "filekey");
 }
 
 #[test]

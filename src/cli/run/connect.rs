@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use super::super::args::ends::TargetArgs;
-use super::super::args::globals as args;
 use super::super::args::{Environment, Invocation};
 use super::super::config::secrets::Credential;
 use super::super::config::{self, OfJob, Origin, Purpose, Request, Settings, Sourced, places};
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Reached, StoreKind};
-use crate::weaviate::{Connection, Transport};
+use crate::weaviate::Connection;
 
 /// A connection with the origin of its address.
 pub(super) struct Connected {
@@ -51,38 +50,14 @@ pub(super) fn connect_quietly(
 }
 
 fn connected(settings: Settings) -> Result<Connected> {
-    let found = settings.connect()?;
     Ok(Connected {
         reached: settings.reached(),
-        connection: Connection {
-            url: found.url,
-            grpc_url: Some(found.grpc_url),
-            transport: transport(found.transport),
-            api_key: found.api_key,
-            key_file: found.key_file,
-            headers: found.headers,
-            ca_cert: found.ca_cert,
-            client_cert: found.client_cert,
-            client_key: found.client_key,
-            insecure: found.insecure,
-            connect_timeout: found.connect_timeout,
-            read_timeout: found.read_timeout,
-            write_timeout: found.write_timeout,
-            allow_degraded: false,
-        },
+        connection: settings.connect()?,
         origin: settings.url.origin.to_string(),
         is_default: settings.url.origin == Origin::Default,
         protect: settings.protect,
         warnings: settings.warnings,
     })
-}
-
-fn transport(chosen: args::Transport) -> Transport {
-    match chosen {
-        args::Transport::Auto => Transport::Auto,
-        args::Transport::Grpc => Transport::Grpc,
-        args::Transport::Rest => Transport::Rest,
-    }
 }
 
 /// The connection to one of two ends. If a profile is given in front of the name, or `--target-url`, it

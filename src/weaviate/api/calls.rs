@@ -275,8 +275,12 @@ impl Client {
     }
 
     /// The next objects of a collection, as the server returned them.
-    pub(in crate::weaviate) async fn list(&self, of: &Listing<'_>) -> Result<Bytes> {
-        let reply = self.get(&of.path()).await?;
+    pub(in crate::weaviate) async fn list(
+        &self,
+        of: &PageRequest<'_>,
+        with_vectors: bool,
+    ) -> Result<Bytes> {
+        let reply = self.get(&of.path(with_vectors)).await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),
             StatusCode::NOT_FOUND => Err(Error::new(
@@ -379,24 +383,23 @@ impl Client {
     }
 }
 
-/// A request for a page of objects.
-pub(in crate::weaviate) struct Listing<'a> {
+/// A request for a page of objects of one tenant, over REST or gRPC.
+pub(in crate::weaviate) struct PageRequest<'a> {
     pub collection: &'a CollectionName,
     pub tenant: &'a Tenant,
     /// Exclusive; `None` starts at the first possible id, including the nil id.
     pub after: Option<ObjectId>,
     pub limit: u32,
-    pub with_vectors: bool,
 }
 
-impl Listing<'_> {
-    fn path(&self) -> String {
+impl PageRequest<'_> {
+    fn path(&self, with_vectors: bool) -> String {
         let after = self.after.map(|id| id.to_string()).unwrap_or_default();
         let mut path = format!(
             "objects?class={}&limit={}&after={after}",
             self.collection, self.limit
         );
-        if self.with_vectors {
+        if with_vectors {
             path.push_str("&include=vector");
         }
         if let Some(tenant) = self.tenant.name() {

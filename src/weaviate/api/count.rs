@@ -17,13 +17,13 @@ use serde_json::{Value, json};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::weaviate::api::aggregate::{Counted, Ids, is_credible, read_count};
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::learnt::{LISTED, NOT_LISTED, REPORTED};
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::read::list_page::not_a_page;
-use crate::weaviate::read::page::PageRequest;
 
 /// The number of tenants in one GraphQL request. For a thousand tenants, GraphQL uses 200 ms of the server's CPU in
 /// 250 ms. Aggregate counts one tenant at a time and uses as much CPU in 300 to 500 ms (1.40).

@@ -10,10 +10,10 @@ use serde::Deserialize;
 
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::read::page::PageRequest;
 use crate::weaviate::read::search_page::{FoundPage, Parts};
 
 /// The number of objects that are compared.

@@ -10,16 +10,14 @@ mod by_ids;
 use std::fmt;
 
 use crate::error::Result;
-use crate::model::{
-    CollectionName, DataType, Definition, Key, ObjectId, PropertyType, TOO_DEEP, Tenant,
-};
+use crate::model::{DataType, Definition, Key, PropertyType, TOO_DEEP};
 use crate::pipe::{Reject, Visit, Walk};
-use crate::weaviate::api::calls::Listing;
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{Grpc, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::read_ahead::{Follow, ReadAhead};
-use crate::weaviate::read::search_page::{FoundPage, Parts, Scratch, Search};
+use crate::weaviate::read::search_page::{FoundPage, Parts, Scratch};
 
 /// The requested parts of each object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,37 +98,6 @@ fn is_exact(property: &PropertyType) -> bool {
     )
 }
 
-/// A request for objects of one tenant.
-pub(in crate::weaviate) struct PageRequest<'a> {
-    pub collection: &'a CollectionName,
-    pub tenant: &'a Tenant,
-    /// Exclusive; `None` starts at the first possible id.
-    pub after: Option<ObjectId>,
-    pub limit: u32,
-}
-
-impl PageRequest<'_> {
-    fn listing(&self, with_vectors: bool) -> Listing<'_> {
-        Listing {
-            collection: self.collection,
-            tenant: self.tenant,
-            after: self.after,
-            limit: self.limit,
-            with_vectors,
-        }
-    }
-
-    fn search(&self, parts: Parts) -> Search<'_> {
-        Search {
-            collection: self.collection,
-            tenant: self.tenant,
-            after: self.after,
-            limit: self.limit,
-            parts,
-        }
-    }
-}
-
 impl Client {
     /// Reads a page according to the plan.
     pub(in crate::weaviate) async fn read_page(
@@ -175,7 +142,7 @@ impl Client {
         parts: Parts,
     ) -> Result<FoundPage> {
         let reply = self
-            .call(grpc, Method::Search, request.search(parts).message())
+            .call(grpc, Method::Search, request.search(parts))
             .await?;
         FoundPage::parse(reply, request.tenant)
     }
@@ -188,10 +155,9 @@ impl Client {
         parts: Parts,
         read_ahead: &mut ReadAhead,
     ) -> Result<FoundPage> {
-        let search = request.search(parts);
-        let (before, follow) = read_ahead.step(&search);
+        let (before, follow) = read_ahead.step(request, parts);
         let next = follow.clone().map(Follow::next);
-        let turn = self.call_in_turn(grpc, search.message(), (before, next));
+        let turn = self.call_in_turn(grpc, request.search(parts), (before, next));
         let (reply, behind) = turn.await?;
         let page = FoundPage::parse(reply, request.tenant)?;
         read_ahead.keep(follow, &page, behind);
@@ -203,7 +169,7 @@ impl Client {
         request: &PageRequest<'_>,
         with_vectors: bool,
     ) -> Result<ListedPage> {
-        let body = self.list(&request.listing(with_vectors)).await?;
+        let body = self.list(request, with_vectors).await?;
         let page = ListedPage::parse(body, request.tenant)?;
         self.saw_objects(page.len(), page.bytes());
         Ok(page)

@@ -5,8 +5,9 @@ use bytes::Bytes;
 
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::pipe::Page;
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{Next, Pending};
-use crate::weaviate::read::search_page::{Extent, FoundPage, Parts, Search};
+use crate::weaviate::read::search_page::{Extent, FoundPage, Parts};
 
 /// The reading state of a lane.
 #[derive(Default)]
@@ -61,16 +62,20 @@ impl ReadAhead {
     }
 
     /// The page for this search if it was requested ahead, and the parameters for requesting the following one.
-    pub fn step(&mut self, search: &Search<'_>) -> (Option<Pending>, Option<Follow>) {
+    pub fn step(
+        &mut self,
+        request: &PageRequest<'_>,
+        parts: Parts,
+    ) -> (Option<Pending>, Option<Follow>) {
         let ahead = self.ahead.take();
-        let ahead = ahead.filter(|ahead| ahead.is_after(search.tenant, search.after));
+        let ahead = ahead.filter(|ahead| ahead.is_after(request.tenant, request.after));
         let follow = self.next_limits.take().map(|next_limits| Follow {
-            collection: search.collection.clone(),
-            tenant: search.tenant.clone(),
-            parts: search.parts,
+            collection: request.collection.clone(),
+            tenant: request.tenant.clone(),
+            parts,
             asked: ahead
                 .as_ref()
-                .map_or(search.limit, |ahead| ahead.place.limit),
+                .map_or(request.limit, |ahead| ahead.place.limit),
             next_limits,
         });
         (ahead.map(|ahead| ahead.reply), follow)
@@ -144,14 +149,13 @@ impl Follow {
     }
 
     fn message(&self, place: Place) -> Bytes {
-        let search = Search {
+        let request = PageRequest {
             collection: &self.collection,
             tenant: &self.tenant,
             after: Some(place.after),
             limit: place.limit,
-            parts: self.parts,
         };
-        search.message()
+        request.search(self.parts)
     }
 }
 

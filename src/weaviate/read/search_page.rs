@@ -6,8 +6,9 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::error::Result;
-use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
+use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, Visit};
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::wire::protobuf::{Add, Fields, Wire, malformed};
 use crate::weaviate::wire::values::{
     has_doubtful_int, is_too_deep, may_be_too_deep, may_hold_doubtful_int, write_value,
@@ -23,30 +24,20 @@ pub(in crate::weaviate) enum Parts {
     Keys,
 }
 
-/// A request for a page.
-pub(in crate::weaviate) struct Search<'a> {
-    pub collection: &'a CollectionName,
-    pub tenant: &'a Tenant,
-    /// Exclusive; `None` starts at the first possible id.
-    pub after: Option<ObjectId>,
-    pub limit: u32,
-    pub parts: Parts,
-}
-
-impl Search<'_> {
+impl PageRequest<'_> {
     /// Encodes a SearchRequest.
-    pub fn message(&self) -> Bytes {
+    pub fn search(&self, parts: Parts) -> Bytes {
         let mut message = Vec::with_capacity(160);
         message.add_bytes(1, self.collection.as_str().as_bytes());
         if let Some(tenant) = self.tenant.name() {
             message.add_bytes(10, tenant.as_bytes());
         }
-        if self.parts != Parts::All {
+        if parts != Parts::All {
             // An empty field requests no properties. Without the field, the server returns all that gRPC supports.
             message.add_message(20, |_| ());
         }
         message.add_message(21, |metadata| {
-            let with_vectors = self.parts != Parts::Keys;
+            let with_vectors = parts != Parts::Keys;
             // uuid, creation_time_unix, last_update_time_unix
             for field in [1, 3, 4] {
                 metadata.add_bool(field, true);

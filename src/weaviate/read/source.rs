@@ -16,8 +16,9 @@ use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Selection, Source};
 use crate::sync::Mutex;
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::page::{PageRequest, ReadPage, ReadPages, ReadPlan};
+use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan};
 use crate::weaviate::read::read_ahead::ReadAhead;
 
 /// The objects of one collection.

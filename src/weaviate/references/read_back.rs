@@ -8,7 +8,7 @@
 use crate::error::{Reaction, Result};
 use crate::model::{Key, ObjectId, Renames};
 use crate::pipe::Walk;
-use crate::weaviate::api::calls::Listing;
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::references::batch::{Object, State};
 use crate::weaviate::references::links::{Gatherer, Links};
@@ -94,14 +94,13 @@ impl ReferenceSink {
 
     async fn list_from(&self, key: &Key, limit: usize) -> Result<Vec<Links>> {
         let before = key.id.to_u128().checked_sub(1);
-        let listing = Listing {
+        let listing = PageRequest {
             collection: &self.name,
             tenant: &key.tenant,
             after: before.map(ObjectId::from_u128),
             limit: limit as u32,
-            with_vectors: false,
         };
-        let body = self.client.list(&listing).await?;
+        let body = self.client.list(&listing, false).await?;
         let page = ListedPage::parse(body, &key.tenant)?;
         self.client.saw_objects(page.len(), page.bytes());
         self.gather(&page)

@@ -7,10 +7,11 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::error::Result;
 use crate::model::{CollectionName, Key, Tenant};
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{Grpc, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::read::page::{PageRequest, Place, ReadPage, ReadPlan};
+use crate::weaviate::read::page::{Place, ReadPage, ReadPlan};
 use crate::weaviate::read::search_page::{FoundPage, Parts};
 use crate::weaviate::wire::protobuf::Add;
 
@@ -63,7 +64,7 @@ impl Client {
         request: &PageRequest<'_>,
         keys: &[Key],
     ) -> Result<FoundPage> {
-        let search = request.search(Parts::All).message();
+        let search = request.search(Parts::All);
         let reply = self.call(grpc, Method::Search, with_ids(&search, keys));
         FoundPage::parse(reply.await?, request.tenant)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::model::Times;
+use crate::model::{CollectionName, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, decode_vector};
 use crate::sandbox::{Sandbox, Settings, Store};
 use crate::weaviate::Role;
