@@ -221,7 +221,7 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
 #[test]
 fn objects_and_vectors_beside_the_usual_ones_are_reported() {
     let object = |at: u8| json!({"id": format!("00000000-0000-4000-8000-{at:012}"), "properties": {"title": "a"}});
-    let mut two_vectors = object(2);
+    let mut two_vectors = json!({"uuid": object(2)["id"], "properties": {"title": "a"}});
     two_vectors["vector"] = json!([1.5]);
     two_vectors["vectors"] = json!({"default": [2.5]});
     for (name, value, is_whole) in [

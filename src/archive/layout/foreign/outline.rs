@@ -347,7 +347,7 @@ fn skip_array(text: &mut Text) -> Result<bool> {
     let (mut value, mut has_objects) = (Vec::new(), false);
     loop {
         text.value(&mut value)?;
-        has_objects |= value.contains(&b'{');
+        has_objects |= value.contains(&b'{') && value.contains(&b':');
         match text.peek_token()? {
             Some(b',') => text.token(b',')?,
             _ => return text.token(b']').map(|()| has_objects),
