@@ -133,11 +133,13 @@ fn a_clear_that_is_refused_after_its_backup_allows_writes_again() {
 
 #[test]
 fn a_backup_that_takes_too_long_allows_writes_again() {
-    let world = World::with(120);
+    let world = World::with(2_100);
     world
         .run(&format!("{BACKUP} --block-writes-at-most 1us"))
         .with(2);
     assert_eq!(world.writes().len(), 0);
+    // Too small for an estimate.
+    let world = World::with(120);
     let stall = Rule::new(LISTING.0, LISTING.1, When::Nth(4..=4), Fault::Stall(None));
     world.sandbox.faults().add(stall);
     let ended = world

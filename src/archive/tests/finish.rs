@@ -238,13 +238,15 @@ fn nothing_is_accepted_after_a_flush_that_failed() {
 #[test]
 fn a_nearly_full_disk_is_refused_before_the_write_and_can_be_resumed() {
     let memory = Memory::default();
-    let storage = Hooked::new(Arc::new(memory), |call| match call {
+    let storage = Hooked::new(Arc::new(memory.clone()), |call| match call {
         Call::FreeBytes => Err(Error::new(Kind::Exhausted, "disk full")),
         _ => Ok(()),
     });
-    let sink = unfinished(Arc::new(storage), Format::Json, Codec::None)
-        .create(SinkOptions::default())
-        .unwrap();
+    let on_full_disk = unfinished(Arc::new(storage), Format::Json, Codec::None);
+    assert!(on_full_disk.create(SinkOptions::default()).is_err() && memory.files().is_empty());
+    let begun = unfinished(Arc::new(memory), Format::Json, Codec::None);
+    begun.create(SinkOptions::default()).unwrap();
+    let sink = on_full_disk.reopen(&[], SinkOptions::default()).unwrap();
     assert_eq!(
         write_batch(&sink, &lane(0, 0), objects(1))
             .unwrap_err()
