@@ -142,7 +142,7 @@ const ROWS: [Row; 19] = [
         code: 14,
         how: "an archive of a version to come",
         reach: newer_version,
-        says: "error: `future.json`: the archive has version `2.0`; this program reads version 1.0\n  \
+        says: "error: `future.json`: the archive has version `2.0`; this program reads versions 1.0 and 1.1\n  \
                hint: use the version of elysiactl that wrote it, or a newer one\n",
     },
     Row {
