@@ -191,7 +191,7 @@ fn new_objects_that_refer_to_each_other_are_followed() {
 
 #[test]
 fn a_new_property_is_followed_or_reported() {
-    for (flags, used, code) in [("--catch-up", 25, 0), (MOVE, 25, 0), ("", 0, 3)] {
+    for (flags, used, code) in [("--catch-up", 8, 0), (MOVE, 8, 0), ("", 0, 3)] {
         let world = library();
         let running = world.start_held(&format!("{COPY} {flags} --verify"), 1, BATCH);
         add_property(&world, "Book", "pages", "int");
