@@ -155,9 +155,11 @@ fn a_difference_found_by_the_next_run_ends_the_job_with_exit_code_13() {
     let mut bytes = std::fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
-    std::fs::write(&path, bytes).unwrap();
+    std::fs::write(&path, &bytes).unwrap();
     let ended = world.run(&format!("{BACKUP} --resume")).with(13);
-    // Correct checksums do not make it a good backup.
+    // Correct checksums do not replace the comparison that has failed.
+    bytes[middle] ^= 1;
+    std::fs::write(&path, bytes).unwrap();
     world
         .run(&format!("col verify out/{}", world.archives("out")[0]))
         .with(0);
