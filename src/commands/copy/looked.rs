@@ -199,7 +199,7 @@ impl Looked {
             client: &self.ends.target,
             name: &request.name,
             there: &self.there,
-            wanted: &self.fitted.definition,
+            wanted: Some(&self.fitted.definition),
             rules: request.rules(),
             filled,
         }

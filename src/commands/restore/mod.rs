@@ -239,7 +239,8 @@ impl Looked {
             client: &self.client,
             name: &self.name,
             there: &self.there,
-            wanted: &self.fitted.definition,
+            // The objects of a single archive are checked first, which gives more exact errors.
+            wanted: self.identity.is_group().then_some(&self.fitted.definition),
             rules: request.rules(&self.archive),
             filled: filled
                 .filter_map(|entry| entry.tenant.name().map(str::to_owned))

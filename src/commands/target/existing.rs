@@ -20,8 +20,8 @@ pub(in crate::commands) struct Existing<'a> {
     pub client: &'a Client,
     pub name: &'a CollectionName,
     pub there: &'a Collection,
-    /// The definition that the job would create.
-    pub wanted: &'a Definition,
+    /// The definition that the job would create; `None` if it is compared later, but still before the first write.
+    pub wanted: Option<&'a Definition>,
     pub rules: Rules,
     /// The tenants that the job writes objects to.
     pub filled: BTreeSet<String>,
@@ -65,7 +65,9 @@ impl Existing<'_> {
                 })
             }
             Collection::Found(found) => {
-                check_merge(self.session, self.rules, name, (self.wanted, found))?;
+                if let Some(wanted) = self.wanted {
+                    check_merge(self.session, self.rules, name, (wanted, found))?;
+                }
                 match found.has_tenants()? {
                     true => self.check_active().await,
                     false => Ok(()),
