@@ -13,13 +13,14 @@ use crate::commands::identity::{Guard, replicas};
 use crate::commands::session::Session;
 use crate::commands::source::{Seen, list_aliases};
 use crate::commands::target::{
-    Additions, ConflictSink, ContentHasher, ExistingObjects, FoundConflicts, Target,
+    Additions, ConflictSink, ContentHasher, ExistingObjects, FoundConflicts, Target, lost_blobs,
     refuse_conflicts,
 };
 use crate::commands::tenants::activation::{ActivatingSource, TenantsToActivate, UNCOUNTED};
 use crate::commands::verify::stage;
 use crate::commands::verify::stage::Verification;
 use crate::commands::{lookup, obligations, reconcile};
+use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::format::Shape;
@@ -129,6 +130,22 @@ impl Member<'_> {
         ALIAS
             .of_member(self.number)
             .of(&self.target.folder.state()?)
+    }
+
+    /// What the source has and no copy can move, one sentence each.
+    pub fn lost_anyway(&self) -> Result<Vec<String>> {
+        let mut left_out = Vec::new();
+        let offloaded = &self.seen.offloaded;
+        if !offloaded.is_empty() {
+            left_out.push(format!(
+                "not copied: {}, which cannot be read: {}",
+                counted(offloaded.len() as u64, "offloaded tenant"),
+                offloaded.join(", ")
+            ));
+        }
+        left_out
+            .extend(lost_blobs(&self.target.definition)?.filter(|_| self.expected() != Some(0)));
+        Ok(left_out)
     }
 
     /// The number of activated tenants whose objects changed while they were read.

@@ -151,15 +151,7 @@ impl Member<'_> {
 
     /// What was not copied although the target's server refused nothing, one sentence each.
     fn left_out(&self, facts: &MemberFacts) -> Result<Vec<String>> {
-        let mut left_out = Vec::new();
-        let offloaded = &self.seen.offloaded;
-        if !offloaded.is_empty() {
-            left_out.push(format!(
-                "not copied: {}, which cannot be read: {}",
-                counted(offloaded.len() as u64, "offloaded tenant"),
-                offloaded.join(", ")
-            ));
-        }
+        let mut left_out = self.lost_anyway()?;
         let settled = facts.settled()?;
         if let Some(why) = &settled.unlisted {
             left_out.push(format!("the aliases were not copied: {why}"));

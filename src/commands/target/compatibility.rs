@@ -3,7 +3,7 @@
 use crate::commands::session::Session;
 use crate::commands::target::Rules;
 use crate::error::{Error, Kind, Result};
-use crate::model::Definition;
+use crate::model::{DataType, Definition, PropertyType};
 use crate::weaviate::{Client, Fitted, Loss, fit_to, version_numbers, without_default_vectorizer};
 
 /// Adapts the definition to a server of this version.
@@ -52,4 +52,20 @@ pub(in crate::commands) fn check_lacks(
     )
     .with_kept("nothing was written")
     .with_hint(format!("{} {hint}", rules.words.verb)))
+}
+
+/// A sentence about properties whose values no client can write back, because the server would hash them again.
+pub(in crate::commands) fn lost_blobs(definition: &Definition) -> Result<Option<String>> {
+    let hashes = definition.properties()?.into_iter().filter(has_blob_hash);
+    let names: Vec<String> = hashes.map(|it| format!("`{}`", it.name)).collect();
+    Ok((!names.is_empty()).then(|| {
+        format!(
+            "the server keeps only hashes of these blob properties, so they are empty: {}",
+            names.join(", ")
+        )
+    }))
+}
+
+fn has_blob_hash(property: &PropertyType) -> bool {
+    property.data_type == DataType::BlobHash || property.nested.iter().any(has_blob_hash)
 }

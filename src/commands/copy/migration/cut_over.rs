@@ -121,9 +121,11 @@ async fn copy_last_changes(
             words(rounds.took)
         )));
     }
-    if switches_aliases(&first.target.folder.state()?)
-        && rounds.members.iter().any(|it| it.is_stuck)
-    {
+    let mut is_incomplete = false;
+    for passes in &rounds.members {
+        is_incomplete |= passes.is_stuck || !passes.member.lost_anyway()?.is_empty();
+    }
+    if is_incomplete && switches_aliases(&first.target.folder.state()?) {
         return compare_without_blocking(job, &rounds).await;
     }
     for member in &members {
@@ -224,6 +226,7 @@ pub(in crate::commands::copy) async fn switch_aliases(group: &mut [Participant<'
     for (member, facts) in &*group {
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
+        is_complete &= member.lost_anyway()?.is_empty();
         if member.is_to_be_verified()? {
             is_complete &= facts.verification()?.verdict == Verdict::Complete;
         }

@@ -13,6 +13,7 @@ use crate::commands::restore::precheck::duplicates::Repeated;
 use crate::commands::restore::precheck::misfits::{check_fit, vector_words};
 use crate::commands::restore::precheck::{Precheck, Taken};
 use crate::commands::restore::retry::check_found;
+use crate::commands::target::lost_blobs;
 use crate::count::some_of;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -147,30 +148,13 @@ impl Precheck<'_> {
                 some_of(&skipped)
             ));
         }
-        let hashes: Vec<String> = self
-            .definition
-            .properties()?
-            .into_iter()
-            .filter(has_blob_hash)
-            .map(|property| format!("`{}`", property.name))
-            .collect();
-        if !hashes.is_empty() && objects > 0 {
-            lost.push(format!(
-                "the server keeps only hashes of these blob properties, so they are empty: {}",
-                hashes.join(", ")
-            ));
-        }
+        lost.extend(lost_blobs(self.definition)?.filter(|_| objects > 0));
         Ok(lost)
     }
 }
 
 pub(in crate::commands::restore) fn is_offloaded(status: TenantStatus) -> bool {
     !matches!(status, TenantStatus::Hot | TenantStatus::Cold)
-}
-
-fn has_blob_hash(property: &crate::model::PropertyType) -> bool {
-    property.data_type == crate::model::DataType::BlobHash
-        || property.nested.iter().any(has_blob_hash)
 }
 
 fn expected_of(contents: &Contents, selection: &Selection) -> u64 {
