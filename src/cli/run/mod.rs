@@ -392,8 +392,8 @@ impl Run {
                         screen.clear();
                         std::process::exit(i32::from(second.0));
                     }
-                    screen.event(&Event::Stopping);
                     stop.ask();
+                    screen.event(&Event::Stopping);
                     let (grace, gave_up) = (stop.grace() + AFTER_GRACE, gave_up.clone());
                     tokio::spawn(async move {
                         tokio::time::sleep(grace).await;
