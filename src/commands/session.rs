@@ -63,6 +63,9 @@ pub struct Session {
     pub reached: Option<Reached>,
 }
 
+/// A verb at work. As a plain `async fn`, it would be compiled again in each crate that awaits it.
+pub type Running<'a, T> = futures_util::future::BoxFuture<'a, Result<T>>;
+
 /// The result of a verb.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Outcome {

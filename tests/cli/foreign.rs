@@ -407,6 +407,13 @@ fn a_collection_whose_module_is_missing_is_restored_without_it_if_that_is_asked_
         "{ended:#?}"
     );
     assert_eq!(world.store().collections(), [""; 0]);
+    let patch = inputs.join("B02-p1.json");
+    world
+        .run(&format!(
+            "{words} --name Patched --schema-patch {}",
+            patch.display()
+        ))
+        .with(0);
     world.run(&format!("{words} --vectorizer none")).with(0);
     let definition = world.store().definition("TryMod").unwrap();
     assert_eq!(definition["vectorizer"], "none");

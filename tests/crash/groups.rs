@@ -19,11 +19,11 @@ use crate::pictures::check_batches;
 use crate::scene::{Deed, Ear, Scene, empty_server};
 use support::memory_folder;
 
-const ARTICLES: usize = 60;
-const AUTHORS: usize = 30;
-const TOPICS: usize = 10;
+const ARTICLES: usize = 12;
+const AUTHORS: usize = 6;
+const TOPICS: usize = 2;
 /// Of each tenant.
-const NOTES: usize = 10;
+const NOTES: usize = 2;
 const TENANTS: [&str; 2] = ["blue", "red"];
 const OBJECTS: usize = ARTICLES + AUTHORS + TOPICS + NOTES * TENANTS.len();
 /// In the order of their archives: the first one refers to the last one, which refers to none.
@@ -151,7 +151,7 @@ async fn groups_end_alike(store: StoreKind, workers: u32) {
         end[0][0]
     );
 
-    let scene = Scene::new(Deed::Group(archives), store, workers);
+    let scene = Scene::new(Deed::Group(archives), store, workers).in_batches_of(5);
     let sandbox = empty_server().await;
     let (outcome, pictures) = scene.photographed(&sandbox).await;
     let outcome = outcome.unwrap();

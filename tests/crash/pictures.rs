@@ -19,7 +19,9 @@ use support::{sandbox_with, session};
 use crate::camera::Picture;
 use crate::scene::{COLLECTION, Deed, Ear, Scene, empty_server, entries};
 
-const OBJECTS: usize = 400;
+/// Small batches give as many pictures as large ones, in less time.
+const BATCH: u32 = 5;
+const OBJECTS: usize = 16 * BATCH as usize;
 /// The minimum number of pictures of each clean run.
 const LEAST_PICTURES: usize = 60;
 
@@ -41,7 +43,9 @@ async fn backups_have_the_same_result(
     transport: Transport,
 ) {
     let sandbox = sandbox_with(COLLECTION, OBJECTS).await;
-    let scene = Scene::new(Deed::Backup(format, codec), store, workers).over(transport);
+    let scene = Scene::new(Deed::Backup(format, codec), store, workers)
+        .over(transport)
+        .in_batches_of(BATCH);
     let (outcome, pictures) = scene.photographed(&sandbox).await;
     let outcome = outcome.unwrap();
     assert_eq!((outcome.exit_code, scene.leftovers()), (0, Vec::new()));
@@ -71,7 +75,9 @@ async fn restores_have_the_same_result(
     transport: Transport,
 ) {
     let (_folder, archive, objects) = archive_of(OBJECTS, format, frame).await;
-    let scene = Scene::new(Deed::Restore(archive), store, workers).over(transport);
+    let scene = Scene::new(Deed::Restore(archive), store, workers)
+        .over(transport)
+        .in_batches_of(BATCH);
     let sandbox = empty_server().await;
     let (outcome, pictures) = scene.photographed(&sandbox).await;
     assert_eq!(outcome.unwrap().exit_code, 0);
@@ -84,7 +90,9 @@ async fn restores_have_the_same_result(
 
 async fn copies_have_the_same_result(store: StoreKind, workers: u32, transport: Transport) {
     let sandbox = sandbox_with(COLLECTION, OBJECTS).await;
-    let scene = Scene::new(Deed::Copy, store, workers).over(transport);
+    let scene = Scene::new(Deed::Copy, store, workers)
+        .over(transport)
+        .in_batches_of(BATCH);
     let (outcome, pictures) = scene.photographed(&sandbox).await;
     assert_eq!(outcome.unwrap().exit_code, 0);
     let end = End {
@@ -267,14 +275,14 @@ every_crash_of_a! {
     backup_of_one_lane_with_a_file_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Plain), File, 1, Grpc);
     backup_of_four_lanes_with_sled_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Zstd), Sled, 4, Grpc);
     backup_of_four_lanes_with_a_file_comes_to_the_same_end: backups_have_the_same_result((Json, Plain), File, 4, Grpc);
-    restore_of_one_lane_with_sled_comes_to_the_same_end: restores_have_the_same_result((Json, 200), Sled, 1, Grpc);
-    restore_of_one_lane_with_a_file_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 200), File, 1, Grpc);
-    restore_of_four_lanes_with_sled_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 25), Sled, 4, Grpc);
-    restore_of_four_lanes_with_a_file_comes_to_the_same_end: restores_have_the_same_result((Json, 25), File, 4, Grpc);
+    restore_of_one_lane_with_sled_comes_to_the_same_end: restores_have_the_same_result((Json, 8 * BATCH), Sled, 1, Grpc);
+    restore_of_one_lane_with_a_file_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 8 * BATCH), File, 1, Grpc);
+    restore_of_four_lanes_with_sled_comes_to_the_same_end: restores_have_the_same_result((Jsonl, BATCH), Sled, 4, Grpc);
+    restore_of_four_lanes_with_a_file_comes_to_the_same_end: restores_have_the_same_result((Json, BATCH), File, 4, Grpc);
     backup_of_one_lane_over_rest_comes_to_the_same_end: backups_have_the_same_result((Json, Zstd), File, 1, Rest);
     backup_of_four_lanes_over_rest_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Plain), File, 4, Rest);
-    restore_of_one_lane_over_rest_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 200), File, 1, Rest);
-    restore_of_four_lanes_over_rest_comes_to_the_same_end: restores_have_the_same_result((Json, 25), File, 4, Rest);
+    restore_of_one_lane_over_rest_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 8 * BATCH), File, 1, Rest);
+    restore_of_four_lanes_over_rest_comes_to_the_same_end: restores_have_the_same_result((Json, BATCH), File, 4, Rest);
     copy_of_one_lane_with_sled_comes_to_the_same_end: copies_have_the_same_result(Sled, 1, Grpc);
     copy_of_one_lane_over_rest_comes_to_the_same_end: copies_have_the_same_result(File, 1, Rest);
     copy_of_four_lanes_with_sled_comes_to_the_same_end: copies_have_the_same_result(Sled, 4, Rest);
@@ -292,13 +300,15 @@ async fn every_object_refused_over_rest_is_listed_once_whenever_a_restore_is_res
 }
 
 async fn every_refused_object_is_listed_once(transport: Transport) {
-    let (_folder, archive, mut objects) = archive_of(OBJECTS, Json, 25).await;
+    let (_folder, archive, mut objects) = archive_of(OBJECTS, Json, BATCH).await;
     let failing: Vec<uuid::Uuid> = (0..OBJECTS)
-        .step_by(29)
+        .step_by(6)
         .map(|at| sample_id(COLLECTION, 1, at))
         .collect();
     objects.retain(|object| !failing.contains(&object.id));
-    let scene = Scene::new(Deed::Restore(archive), File, 4).over(transport);
+    let scene = Scene::new(Deed::Restore(archive), File, 4)
+        .over(transport)
+        .in_batches_of(BATCH);
     let sandbox = empty_server().await;
     for id in &failing {
         sandbox.faults().fail_object(*id, ObjectFault::Refused);

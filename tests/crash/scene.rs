@@ -68,6 +68,11 @@ impl Scene {
         Scene { transport, ..self }
     }
 
+    /// The same job with this batch size.
+    pub fn in_batches_of(self, batch: u32) -> Self {
+        Scene { batch, ..self }
+    }
+
     pub fn backup(store: StoreKind) -> Self {
         Scene::new(Deed::Backup(Format::Json, Codec::Zstd), store, 1)
     }

@@ -230,7 +230,7 @@ async fn objects_refused_over_grpc_and_rest_are_reported_and_the_others_stored()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreadable_objects_are_skipped_and_reported_over_grpc() {
-    for workers in [1, 4] {
+    let back_up = async |workers| {
         let fixture = Fixture::with_objects(250)
             .workers(workers)
             .transport(Transport::Grpc)
@@ -257,7 +257,8 @@ async fn unreadable_objects_are_skipped_and_reported_over_grpc() {
             .assert_archived(&saved, &unreadable, "unreadable")
             .await;
         fixture.sandbox.stop().await;
-    }
+    };
+    tokio::join!(back_up(1), back_up(4));
 }
 
 type Lie = fn() -> Response<Body>;

@@ -326,14 +326,19 @@ async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
 
 proptest! {
     #![proptest_config(Config {
-        cases: 1_000,
+        cases: 500,
         max_shrink_iters: 200,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct("proptest-regressions/shapes.txt"))),
         ..Config::default()
     })]
 
     #[test]
-    fn every_definition_comes_back_equal_with_whatever_fits_it(shape in shape(), is_document in any::<bool>()) {
-        BENCH.runtime.block_on(shape_comes_back(&BENCH, shape, is_document));
+    fn every_definition_comes_back_equal_from_a_document(shape in shape()) {
+        BENCH.runtime.block_on(shape_comes_back(&BENCH, shape, true));
+    }
+
+    #[test]
+    fn every_definition_comes_back_equal_from_a_folder(shape in shape()) {
+        BENCH.runtime.block_on(shape_comes_back(&BENCH, shape, false));
     }
 }

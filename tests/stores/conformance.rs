@@ -62,10 +62,10 @@ table! {
     parquet_conforms_in_an_object_store: "parquet" at "s3://backups/nightly";
 }
 
-/// Backs up these collections to the store in every format and compression, and passes the archives to `check`.
-fn in_every_layout(desk: &Desk, what: &str, check: impl Fn(&str)) {
+/// Backs up these collections to the store in every format with these compressions, and passes the archives to `check`.
+fn in_every_layout(desk: &Desk, codecs: &[&str], what: &str, check: impl Fn(&str)) {
     for format in ["jsonl", "parquet"] {
-        for codec in ["none", "gzip", "zstd", "lz4"] {
+        for codec in codecs {
             let words = format!(
                 "col backup {what} -o s3://backups/{format}-{codec} --activate-tenants --format {format} --compression {codec} --state-dir {format}-{codec}"
             );
@@ -77,11 +77,21 @@ fn in_every_layout(desk: &Desk, what: &str, check: impl Fn(&str)) {
 /// On a local disk, the table of `roundtrip` does the same.
 #[test]
 fn every_kind_of_collection_comes_back_from_an_object_store() {
+    all_kinds_come_back(&["zstd"]);
+}
+
+#[test]
+#[ignore = "takes a minute; .ci/run runs it"]
+fn every_kind_comes_back_with_the_other_compressions() {
+    all_kinds_come_back(&["none", "gzip", "lz4"]);
+}
+
+fn all_kinds_come_back(codecs: &[&str]) {
     let desk = Desk::with(0);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let connection = desk.world.sandbox.connection();
     let names = runtime.block_on(support::matrix::make_all(&connection, "Kind"));
-    in_every_layout(&desk, "Kind*", |archives| {
+    in_every_layout(&desk, codecs, "Kind*", |archives| {
         let other = World::new(Settings::default());
         let mut restore = other.command(&format!("col restore {archives}"));
         restore.envs(desk.store.environment());
@@ -107,15 +117,40 @@ fn every_kind_of_a_real_server_comes_back_from_an_object_store() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let names = runtime.block_on(support::matrix::make_all(&server, "ElysiactlLiveStore"));
     let (originals, copies) = (names.join(" "), names.join("Back ") + "Back");
-    in_every_layout(&desk, &format!("{originals} --verify {at}"), |archives| {
-        desk.run(&format!(
-            "col restore {archives} --name-suffix Back --verify {at}"
-        ))
-        .with(0);
-        desk.run(&format!("col rm {copies} --force {at}")).with(0);
-    });
+    in_every_layout(
+        &desk,
+        &["none", "gzip", "zstd", "lz4"],
+        &format!("{originals} --verify {at}"),
+        |archives| {
+            desk.run(&format!(
+                "col restore {archives} --name-suffix Back --verify {at}"
+            ))
+            .with(0);
+            desk.run(&format!("col rm {copies} --force {at}")).with(0);
+        },
+    );
     desk.run(&format!("col rm {originals} --force {at}"))
         .with(0);
+}
+
+#[test]
+fn the_requests_for_google_cloud_storage_conform() {
+    let mut desk = Desk::with(OBJECTS);
+    let key = r#"{"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}"#;
+    let (_, url) = &desk.store.environment()[0];
+    let variables = [
+        ("BASE_URL", url.as_str()),
+        ("ALLOW_HTTP", "true"),
+        ("SERVICE_ACCOUNT_KEY", key),
+    ];
+    desk.variables = variables
+        .map(|(name, value)| (format!("GOOGLE_{name}"), value.to_owned()))
+        .into();
+    conforms(&desk, "gs://backups/nightly", "parquet", "zstd");
+    let ended = desk
+        .run("col backup Article -o gs://backups/nightly")
+        .with(0);
+    assert!(!ended.stderr.contains("warning"), "{ended:#?}");
 }
 
 /// For Azure Blob Storage and Google Cloud Storage, or their emulators. Their variables are passed on.

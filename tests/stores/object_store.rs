@@ -11,6 +11,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
+use axum::serve::ListenerExt as _;
 use futures_util::StreamExt as _;
 use s3s::auth::SimpleAuth;
 use s3s::service::{S3Service, S3ServiceBuilder};
@@ -72,8 +73,16 @@ impl Service {
 
     async fn call(&self, mut request: Request) -> Response {
         let headers = request.headers_mut();
+        let is_google = !headers.contains_key("x-amz-date");
+        if is_google {
+            from_google(headers);
+        }
         let is_put = request_is_conditional(headers);
-        let mut service = &self.signed;
+        let mut service = if is_google {
+            &self.unsigned
+        } else {
+            &self.signed
+        };
         if is_put && !self.has_conditions {
             // Without the headers that it signs, a signature is wrong.
             for name in CONDITIONS.into_iter().chain(["authorization"]) {
@@ -86,8 +95,25 @@ impl Service {
             false => None,
         };
         let answer = service.call(request.map(s3s::Body::http_body_unsync)).await;
-        answer.unwrap().map(Body::new)
+        let mut answer = answer.unwrap().map(Body::new);
+        if let Some(tag) = answer.headers().get("etag").cloned().filter(|_| is_google) {
+            answer.headers_mut().insert("x-goog-generation", tag);
+        }
+        answer
     }
+}
+
+/// The XML API of Google Cloud Storage is that of S3, except that conditions name a generation; 0 means no object.
+fn from_google(headers: &mut HeaderMap) {
+    assert!(!request_is_conditional(headers), "{headers:?}");
+    headers.remove("authorization");
+    match headers.remove("x-goog-if-generation-match") {
+        Some(generation) if generation == "0" => {
+            headers.insert("if-none-match", "*".parse().unwrap())
+        }
+        Some(generation) => headers.insert("if-match", generation),
+        None => None,
+    };
 }
 
 fn request_is_conditional(headers: &HeaderMap) -> bool {
@@ -107,7 +133,7 @@ impl ObjectStore {
     }
 
     fn over(has_conditions: bool) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = support::memory_folder();
         std::fs::create_dir(folder.path().join(BUCKET)).unwrap();
         let service = Arc::new(Service::over(folder.path(), has_conditions));
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -133,6 +159,8 @@ impl ObjectStore {
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"));
         let listener = listener.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
+        // Otherwise the body of each reply waits 40 ms for the acknowledgement of its head.
+        let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
         let router = axum::Router::new().fallback(answer);
         runtime.spawn(async move { axum::serve(listener, router).await });
         ObjectStore {

@@ -28,6 +28,7 @@ use crate::archive::Format;
 use crate::commands::lookup;
 use crate::commands::lookup::Found;
 use crate::commands::pipes::Delivery;
+use crate::commands::session::Running;
 use crate::commands::source::{Inactive, Reads, Seen};
 use crate::commands::subset::Subset;
 use crate::commands::verify::stage;
@@ -144,7 +145,16 @@ pub(super) async fn backup_and_follow(
     run(session, request, storage, follow).await
 }
 
-async fn run(
+fn run<'a>(
+    session: &'a Session,
+    request: &'a BackupRequest,
+    storage: Arc<dyn Storage>,
+    follow: Follow,
+) -> Running<'a, Outcome> {
+    Box::pin(run_until_complete(session, request, storage, follow))
+}
+
+async fn run_until_complete(
     session: &Session,
     request: &BackupRequest,
     storage: Arc<dyn Storage>,

@@ -28,6 +28,7 @@ use super::obligations::blocked_writes;
 use super::obligations::blocked_writes::left_for_clear;
 use super::session::{Claimed, Outcome, Session, Unfinished};
 use super::subset::Subset;
+use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note};
@@ -182,7 +183,19 @@ fn identity(request: &ClearRequest, method: ClearMethod) -> Identity {
 }
 
 /// Clears a collection as planned. The user has seen and confirmed the plan.
-pub async fn clear(session: &Session, request: &ClearRequest, plan: ClearPlan) -> Result<Outcome> {
+pub fn clear<'a>(
+    session: &'a Session,
+    request: &'a ClearRequest,
+    plan: ClearPlan,
+) -> Running<'a, Outcome> {
+    Box::pin(claim_and_clear(session, request, plan))
+}
+
+async fn claim_and_clear(
+    session: &Session,
+    request: &ClearRequest,
+    plan: ClearPlan,
+) -> Result<Outcome> {
     if session.is_dry_run {
         return backup_first::dry_run(session, request, &plan);
     }

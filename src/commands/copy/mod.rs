@@ -24,6 +24,7 @@ use super::session::{self, Claimed, Outcome, Session};
 use super::source::{Inactive, Reads};
 use super::subset::Subset;
 use super::target::{Reshape, Rules, Target, Words, subject_of, with_complete};
+use crate::commands::session::Running;
 use crate::error::{Error, Result};
 use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::Reached;
@@ -134,7 +135,15 @@ pub async fn copy_group(session: &Session, requests: &[CopyRequest]) -> Result<O
     copy_as(session, requests, request::identity(requests)?).await
 }
 
-async fn copy_as(
+fn copy_as<'a>(
+    session: &'a Session,
+    requests: &'a [CopyRequest],
+    identity: Identity,
+) -> Running<'a, Outcome> {
+    Box::pin(look_and_copy(session, requests, identity))
+}
+
+async fn look_and_copy(
     session: &Session,
     requests: &[CopyRequest],
     identity: Identity,

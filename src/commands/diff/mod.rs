@@ -21,6 +21,7 @@ use std::sync::Arc;
 use super::backups::reading::ArchivesInUse;
 use super::session::Session;
 use crate::archive::{Archive, Selection};
+use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::format::Shape;
@@ -107,7 +108,17 @@ impl Judge for Everything {
     }
 }
 
-async fn compare(
+fn compare<'a>(
+    session: &'a Session,
+    one: Seen,
+    two: Seen,
+    wanted: &'a Wanted,
+    judge: &'a dyn Judge,
+) -> Running<'a, Comparison> {
+    Box::pin(plan_and_compare(session, one, two, wanted, judge))
+}
+
+async fn plan_and_compare(
     session: &Session,
     one: Seen,
     two: Seen,

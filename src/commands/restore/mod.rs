@@ -33,6 +33,7 @@ use super::target::{
 use crate::archive::{Archive, Contents, Reading, Selection, TenantEntry};
 use crate::commands::backups::reading::ArchivesInUse;
 use crate::commands::lookup;
+use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job;
@@ -271,7 +272,14 @@ pub async fn restore(session: &Session, request: &RestoreRequest) -> Result<Outc
 /// Restores archives as one job: first all definitions, then all objects, then all references. Before anything is
 /// written, every archive's header, version and checksums are checked, unsupported settings are reported, and every
 /// reference must lead to a collection.
-pub async fn restore_group(session: &Session, requests: &[RestoreRequest]) -> Result<Outcome> {
+pub fn restore_group<'a>(
+    session: &'a Session,
+    requests: &'a [RestoreRequest],
+) -> Running<'a, Outcome> {
+    Box::pin(look_and_restore(session, requests))
+}
+
+async fn look_and_restore(session: &Session, requests: &[RestoreRequest]) -> Result<Outcome> {
     let group = Looked::all(session, requests).await?;
     let first = Looked::first(&group)?;
     for looked in &group {
