@@ -105,7 +105,9 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
     }
     plan.member("archives", state.archives.clone());
     let owed = jobs.obligations_of(&state.job)?;
-    let owed: Vec<String> = owed.iter().map(ToString::to_string).collect();
+    let mut owed: Vec<String> = owed.iter().map(ToString::to_string).collect();
+    let mut seen = std::collections::HashSet::new();
+    owed.retain(|change| seen.insert(change.clone()));
     for change in &owed {
         plan.field("unfinished change", change);
     }

@@ -244,3 +244,21 @@ fn unclear_names_are_refused_before_anything_is_written() {
     }
     assert_eq!(world.writes().len(), before);
 }
+
+#[test]
+fn a_pattern_does_not_match_the_targets_of_its_first_run() {
+    let world = library();
+    let words = COPY.replace("Book Author", "* --resume");
+    world.run_killed(&words, 2, BATCH, Moment::After);
+    world.run(&words).with(0);
+    assert_eq!(world.store().collections().len(), 4);
+}
+
+#[test]
+fn references_into_a_skipped_tenant_are_refused_before_anything_is_written() {
+    let world = library();
+    world.store().add_tenant("Book", "blue", Activity::Hot);
+    world.store().add_tenant("Author", "blue", Activity::Cold);
+    world.run(&format!("{COPY} --skip-inactive")).with(14);
+    assert_eq!(world.store().collections().len(), 2);
+}

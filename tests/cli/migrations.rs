@@ -323,3 +323,48 @@ fn an_old_server_that_loses_batches_needs_a_confirmation() {
     assert!(world.writes().is_empty());
     world.run(&format!("{COPY} --force")).with(0);
 }
+
+#[test]
+fn a_target_that_applications_use_is_neither_deleted_nor_overwritten() {
+    let world = World::with(30);
+    world.store().add_alias("Current", "Article");
+    let words = format!("{COPY} --switch-alias Current --force");
+    world.run_killed(&words, 1, ALIAS, Moment::After);
+    let job = world.unfinished().unwrap();
+    world.store().fill("Copy", 3, 4, 9);
+    let written = world.store().dump("Copy");
+    for (words, code) in [
+        (format!("jobs cancel {job} --remove-target --force"), 8),
+        (format!("{words} --restart"), 8),
+        (format!("jobs resume {job}"), 0),
+        (format!("{words} --resume"), 8),
+        (format!("{words} --merge"), 8),
+    ] {
+        let ended = world.run(&words).with(code);
+        assert!(!ended.stderr.contains("--merge"), "{ended:#?}");
+        assert!(world.store().dump("Copy") == written, "{words}");
+    }
+}
+
+#[test]
+fn no_change_is_followed_after_the_alias_was_switched_by_hand() {
+    let world = World::with(60);
+    let words = format!("{COPY} --switch-alias Current --resume");
+    world.run_killed(&words, 1, SHARDS, Moment::Before);
+    world.store().add_alias("Current", "Copy");
+    world.store().fill("Copy", 3, 4, 9);
+    world.run(&words).with(8);
+    assert_eq!(world.store().count("Copy"), 63);
+}
+
+#[test]
+fn an_alias_of_a_third_collection_needs_a_confirmation() {
+    let world = World::with(5);
+    world.store().fill("Third", 5, 4, 1);
+    world.store().add_alias("Current", "Third");
+    let words = "col copy Article Copy --switch-alias";
+    world.run(&format!("{words} Third --retry-for 1s")).with(7);
+    world.run(&format!("{words} Current")).with(15);
+    assert_eq!(world.writes().len(), 0);
+    world.run(&format!("{words} Current --force")).with(0);
+}

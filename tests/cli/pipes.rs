@@ -250,3 +250,20 @@ fn every_changed_byte_and_every_cut_of_a_streamed_document_is_noticed() {
     world.run("col verify ./piped --reseal").with(0);
     world.run("col restore ./piped --name Copy").with(0);
 }
+
+#[test]
+fn neither_a_stalled_reader_nor_a_killed_run_keeps_writes_blocked() {
+    let world = World::with(400);
+    let words = format!("{STREAM} --block-writes");
+    let (_reader, writer) = std::io::pipe().unwrap();
+    let mut command = world.command(&format!("{words} --block-writes-at-most 1s"));
+    assert_eq!(
+        command.stdout(writer).output().unwrap().status.code(),
+        Some(5)
+    );
+    assert!(world.store().read_only_shards("Article").is_empty());
+    world.run_killed(&words, 2, PAGES, Moment::Before);
+    piped(&world, &words, "piped").with(0);
+    assert!(world.store().read_only_shards("Article").is_empty());
+    assert_eq!(world.unfinished(), None);
+}

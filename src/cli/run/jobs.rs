@@ -1,6 +1,7 @@
 //! `jobs …`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -202,7 +203,9 @@ fn source_of_copy(run: &Run, state: &State) -> Result<Option<Connection>> {
             ),
         )
         .with_kept("nothing was changed")
-        .with_hint("run `elysiactl col copy` again with --resume and both servers"));
+        .with_hint(
+            "leave the flag out, or run `elysiactl col copy` again with --resume and both servers",
+        ));
     }
     let at_source = commands::state_at_source(state)?;
     let connected = run.connect_to_job(&at_source, Purpose::Read)?;
@@ -271,7 +274,9 @@ pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Re
 }
 
 async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
-    let mut session = run.changing_session()?;
+    // Without the check for free space: a full disk must not keep a collection blocked.
+    let mut session =
+        run.plain_session(StateDir::look(&run.state_dir()?), Duration::from_secs(20))?;
     session.is_moved = args.moved;
     let id = commands::find_job(&session.state, &args.id)?;
     let state = commands::state_of_job(&session.state, &id)?;

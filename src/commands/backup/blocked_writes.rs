@@ -3,7 +3,7 @@
 //! A run that is killed leaves the collection blocked, and the next one continues. If writes were accepted in between, the
 //! backup starts over.
 
-mod watch;
+pub(super) mod watch;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -71,7 +71,10 @@ impl Backup<'_> {
                 request.block_limit(),
             )
         });
-        Watched { source, watch }
+        Watched {
+            source,
+            watch: watch.map(Arc::new),
+        }
     }
 
     fn write_block(&self) -> WriteBlock<'_> {

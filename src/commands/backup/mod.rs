@@ -204,6 +204,9 @@ async fn run_one(
     let client = Arc::new(Client::new(&request.connection, Role::Source)?);
     let identity = identity(request)?;
     let _claim = session.claim(&identity)?;
+    if request.delivery.is_some() && !session.is_dry_run {
+        Box::pin(request::cancel_killed_pipes(session, request, &client)).await?;
+    }
     let earlier = Box::pin(look_for_earlier(session, request, &identity, &client)).await?;
     let found = lookup::find_to_move(session, &client, &request.collection).await?;
     let selection = request.subset.selection(&found.definition)?;

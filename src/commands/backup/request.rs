@@ -118,19 +118,54 @@ fn request(session: &Session, state: &State, connection: &Connection) -> Result<
     })
 }
 
+fn is_piped(state: &State) -> bool {
+    state
+        .spec
+        .identity
+        .settings
+        .iter()
+        .any(|(name, _)| name == OUTPUT)
+}
+
+/// Cancels killed backups of this collection to a pipe. Nobody can resume them, and they may still block writes.
+pub(super) async fn cancel_killed_pipes(
+    session: &Session,
+    request: &BackupRequest,
+    client: &Client,
+) -> Result<()> {
+    let stopped = session
+        .state
+        .jobs()?
+        .into_iter()
+        .filter(|job| !job.is_running);
+    for state in stopped.filter_map(|job| job.state.ok()) {
+        let is_same = state.collection() == request.collection.as_str()
+            && state.address.as_deref() == Some(client.address());
+        if is_same && is_piped(&state) && !state.is_done {
+            let cancelled = async {
+                cancel(
+                    session,
+                    session.state.open_job(&state.job)?,
+                    &state,
+                    &request.connection,
+                )
+                .await
+            };
+            if let Err(error) = cancelled.await {
+                session.warn(&format!("job {} is kept: {error}", state.job));
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Continues an unfinished backup.
 pub(in crate::commands) async fn resume(
     session: &Session,
     state: &State,
     connection: &Connection,
 ) -> Result<Outcome> {
-    if state
-        .spec
-        .identity
-        .settings
-        .iter()
-        .any(|(name, _)| name == OUTPUT)
-    {
+    if is_piped(state) {
         let id = &state.job;
         return Err(Error::new(
             Kind::Usage,

@@ -7,6 +7,7 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::archive::{ArchiveSink, Batch, Ending, Header, StreamedDocument, Trailer};
+use crate::commands::backup::blocked_writes::watch::Watch;
 use crate::commands::pipes::Delivery;
 use crate::error::Result;
 use crate::format::Codec;
@@ -51,6 +52,8 @@ pub(super) struct StreamSink {
     sent: ArchiveSink,
     local: ArchiveSink,
     keeps: Contents,
+    /// Set while writes are blocked, which a slow reader must not prolong beyond the limit.
+    watch: Option<Arc<Watch>>,
 }
 
 /// Shows the properties and vectors of objects, or only their ids and times.
@@ -75,12 +78,18 @@ pub(super) struct StreamBatch {
 
 impl StreamSink {
     /// Without `keeps_contents`, the local archive gets only ids and times.
-    pub fn new(stream: &Arc<Stream>, local: ArchiveSink, keeps_contents: bool) -> Result<Self> {
+    pub fn new(
+        stream: &Arc<Stream>,
+        local: ArchiveSink,
+        keeps_contents: bool,
+        watch: Option<Arc<Watch>>,
+    ) -> Result<Self> {
         Ok(StreamSink {
             stream: stream.clone(),
             sent: ArchiveSink::streaming(&stream.document)?,
             local,
             keeps: Contents(keeps_contents),
+            watch,
         })
     }
 }
@@ -118,7 +127,11 @@ impl Sink for StreamSink {
         }
         let delivery = self.stream.delivery.lock().await;
         let applied = self.sent.apply(&mut batch.sent).await?;
-        delivery.send(self.stream.document.take()).await?;
+        let sent = delivery.send(self.stream.document.take());
+        match &self.watch {
+            Some(watch) => watch.in_time(sent).await?,
+            None => sent.await?,
+        }
         Ok(applied)
     }
 

@@ -76,8 +76,12 @@ impl Verb for Backup<'_> {
         let source = self.watching_block(source);
         let unfinished = self.unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
+        let watch = source.watch.clone();
         let ends = match self.open_stream(unfinished.header()) {
-            Some(stream) => Ends::new(source, StreamSink::new(stream, sink, self.request.verify)?),
+            Some(stream) => Ends::new(
+                source,
+                StreamSink::new(stream, sink, self.request.verify, watch)?,
+            ),
             None => Ends::new(source, sink),
         };
         Ok(ends.expecting(Some(facts.created()?.counted)))

@@ -1,9 +1,7 @@
 //! Repeats the result of a finished copy if neither end has changed since then.
 
-use crate::commands::copy::CopyRequest;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::looked::Looked;
-use crate::commands::copy::request::ALIAS;
 use crate::commands::identity::{as_source, check_address};
 use crate::commands::session::notes::began;
 use crate::commands::session::{Outcome, Session, Unfinished, exit_code_of};
@@ -32,16 +30,15 @@ pub(super) async fn answer_again(
         return Ok(None);
     };
     let mut differing = 0;
-    for (member, looked) in (0..).zip(group) {
+    for looked in group {
         let request = &looked.request;
-        let alias = ALIAS.of_member(member).of(&state)?;
-        if request.switch_alias.is_some() && request.switch_alias != alias {
-            return Err(changed(request, &state, "it did not switch this alias"));
+        if request.switch_alias.is_some() && looked.aliased.as_ref() != Some(&request.name) {
+            return Err(changed(looked, &state, "the alias does not lead to it"));
         }
         differing += count_differences(session, looked, &state).await?;
         if differing > state.tally.rejected {
             let what = format!("they differ in {}", counted(differing, "object"));
-            return Err(changed(request, &state, &what));
+            return Err(changed(looked, &state, &what));
         }
     }
     session.reporter.event(&Event::Note(&format!(
@@ -59,7 +56,7 @@ pub(super) async fn answer_again(
 async fn count_differences(session: &Session, looked: &Looked, state: &State) -> Result<u64> {
     let request = &looked.request;
     let Collection::Found(made) = &looked.there else {
-        return Err(changed(request, state, "the target no longer exists"));
+        return Err(changed(looked, state, "the target no longer exists"));
     };
     let ends = &looked.ends;
     check_address(session, state, &ends.target)?;
@@ -67,7 +64,7 @@ async fn count_differences(session: &Session, looked: &Looked, state: &State) ->
     let target = (&*ends.target, &request.name);
     if let Some(why) = changes_since(session, target, state, made.has_tenants()?).await? {
         let what = format!("the target may have changed since: {why}");
-        return Err(changed(request, state, &what));
+        return Err(changed(looked, state, &what));
     }
     let is_active = |tenant: &&Tenant| !looked.seen.to_activate.contains(*tenant);
     let active = looked.seen.chosen.iter().filter(is_active);
@@ -86,7 +83,11 @@ async fn count_differences(session: &Session, looked: &Looked, state: &State) ->
     Ok(comparison.count().await?.total())
 }
 
-fn changed(request: &CopyRequest, state: &State, why: &str) -> Error {
+fn changed(looked: &Looked, state: &State, why: &str) -> Error {
+    if let Err(in_use) = looked.check_not_in_use() {
+        return in_use;
+    }
+    let request = &looked.request;
     Error::new(
         Kind::Mismatch,
         format!(

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::copy::looked::{Ends, Known, Looked};
+use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::first;
 use crate::commands::copy::{CopyRequest, request};
 use crate::commands::identity::{Continue, Marks};
@@ -243,6 +244,8 @@ async fn restart(
     (folder, state): (JobFolder, &State),
 ) -> Result<Claimed> {
     let target = &first(group)?.ends.target;
+    alias::check_not_switched(session, target, state).await?;
+    group.iter().try_for_each(Looked::check_not_in_use)?;
     let owed = obligations::owed_at(&folder, target)?;
     let bare = remove_all(session, target, (&folder, state)).await?;
     let taken_over = match bare {

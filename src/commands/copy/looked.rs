@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::commands::copy::CopyRequest;
+use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::first;
 use crate::commands::lookup;
 use crate::commands::lookup::Found;
@@ -15,7 +16,7 @@ use crate::commands::target::{
     to_server,
 };
 use crate::error::{Error, Kind, Result};
-use crate::model::{Definition, Renames, Tenant};
+use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{Client, Collection, Fitted, Role, with_names, without_references};
 
@@ -90,6 +91,8 @@ pub(super) struct Looked {
     pub fitted: Fitted,
     /// What has the name of the target.
     pub there: Collection,
+    /// The collection that the alias of `--switch-alias` leads to.
+    pub aliased: Option<CollectionName>,
     /// How long writes to all sources of the group will be refused, if they are blocked.
     pub blocked_for: Option<Duration>,
 }
@@ -139,6 +142,10 @@ impl Looked {
             request: request.clone(),
             there: policy.run("find the collection", look).await?,
             blocked_for: None,
+            aliased: match &request.switch_alias {
+                Some(name) => alias::look_up(session, &ends.target, name).await?,
+                None => None,
+            },
             fitted: to_server(&wanted.definition, &ends.version)?,
             wanted,
             renames,
@@ -146,6 +153,37 @@ impl Looked {
             selection,
             ends,
         })
+    }
+
+    /// Refuses a new copy into a target that applications already use.
+    pub fn check_not_in_use(&self) -> Result<()> {
+        match (&self.request.switch_alias, &self.aliased) {
+            (Some(name), Some(found)) if *found == self.request.name => {
+                Err(alias::in_use(name, found))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// References stay within their tenant, so the server refuses them if the other collection lacks it.
+    fn check_skipped_tenants(&self, group: &[Looked]) -> Result<()> {
+        let references = self.fitted.definition.references()?;
+        let is_referenced = |other: &&Looked| {
+            references
+                .iter()
+                .any(|it| it.targets().contains(&other.request.name))
+        };
+        let is_copied =
+            |name: &&String| self.seen.chosen.binary_search(&Tenant::named(name)).is_ok();
+        for other in group.iter().filter(is_referenced) {
+            if let Some(tenant) = other.seen.skipped.iter().find(is_copied) {
+                let (from, to) = (&self.request.collection, &other.request.collection);
+                return Err(Error::new(Kind::Incompatible, format!("`{from}` refers to `{to}`, whose inactive tenant `{tenant}` would be left out"))
+                    .with_kept("nothing was written")
+                    .with_hint("pass --activate-tenants instead of --skip-inactive, or select other tenants with --tenant"));
+            }
+        }
+        Ok(())
     }
 
     /// Refuses if the target's server or the keys do not allow this copy.
@@ -177,6 +215,7 @@ impl Looked {
             let look = || client.check_reads_objects(name);
             policy.run("check the permissions of the key", look).await?;
         }
+        self.check_skipped_tenants(group)?;
         let own: Vec<_> = group
             .iter()
             .map(|it| (&it.request.name, &it.fitted.definition))

@@ -170,6 +170,7 @@ async fn look_and_copy(
         plan::blocked_writes::check_estimate(looked)?;
         looked.check(session, &group).await?;
         if earlier.is_none() {
+            looked.check_not_in_use()?;
             plan::questions::check_cost(looked)?;
         }
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::requests;
 use crate::commands::copy::{copy_as, copy_questions};
 use crate::commands::identity::{as_source, check_address};
@@ -57,6 +58,9 @@ pub async fn cancel_copy(
         let target = Client::new(target, Role::Target)?;
         check_address(session, &as_source(&state)?, &source)?;
         check_address(session, &state, &target)?;
+        if remove_target {
+            alias::check_not_switched(session, &target, &state).await?;
+        }
         obligations::put_back(session, (&folder, &state), &source).await?;
         cancel_targets(
             session,

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::super::pages::{Pages, ParallelPages};
-use super::end::Scope;
+use super::end::scope::Scope;
 use super::sort::Sorted;
 use crate::archive::ArchiveSource;
 use crate::commands::tenants::activation::ActivatingSource;

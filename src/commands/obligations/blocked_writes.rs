@@ -68,11 +68,16 @@ impl WriteBlock<'_> {
         Ok(ready.map(|shard| shard.name).collect())
     }
 
-    /// Records a change, and before the first one tells the user how to undo it.
-    fn record(&self, shards: Vec<String>, flags: Vec<(String, bool)>) -> Result<()> {
+    /// True if this job has blocked the collection.
+    fn is_recorded(&self) -> Result<bool> {
         let place = Some((self.client.address(), self.name.as_str()));
         let is_it = |owed: &Obligation| is_block(owed) && owed.place() == place;
-        if !self.folder.obligations()?.iter().any(is_it) {
+        Ok(self.folder.obligations()?.iter().any(is_it))
+    }
+
+    /// Records a change, and before the first one tells the user how to undo it.
+    fn record(&self, shards: Vec<String>, flags: Vec<(String, bool)>) -> Result<()> {
+        if !self.is_recorded()? {
             let (name, job) = (self.name, self.folder.id());
             self.session.reporter.event(&Event::Note(&format!(
                 "writes to `{name}` are blocked now; if this run is killed, `elysiactl jobs cancel {job}` allows them again"
@@ -89,6 +94,9 @@ impl WriteBlock<'_> {
 
     /// Leaves the collection as it is after the job. Only `jobs cancel` allows writes again.
     pub fn stay(&self) -> Result<()> {
+        if !self.is_recorded()? {
+            self.session.warn(&format!("`{}` refused writes before this job; whoever blocked them may allow them again at any time", self.name));
+        }
         mark(self.folder, true)
     }
 }

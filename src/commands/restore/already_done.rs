@@ -83,7 +83,7 @@ fn changed_since(name: &CollectionName, state: &State, why: &str) -> Error {
             state.job
         ),
     )
-    .with_hint("restore under another name, or pass --merge to restore into it; if it is deleted, pass --restart")
+    .with_hint(match state.spec.identity.merge { true => "to merge again, run the command without --resume", false => "restore under another name, or pass --merge to restore into it; if it is deleted, pass --restart" })
 }
 
 /// Makes the comparison that the finished job was not asked for, and adds its result to the job's.

@@ -106,7 +106,7 @@ impl Created {
                 self.name
             ),
         )
-        .with_hint("pass --resume to continue, use another name, or delete the collection yourself")
+        .with_hint(format!("run `elysiactl jobs cancel {}`, then use another name or delete the collection at {} yourself", state.job, state.address.as_deref().unwrap_or("the target")))
     }
 
     /// Removes the collection. The caller has just identified it.

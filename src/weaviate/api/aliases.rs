@@ -10,14 +10,15 @@ use crate::model::CollectionName;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
+#[derive(Deserialize)]
+struct Alias {
+    alias: String,
+    class: String,
+}
+
 impl Client {
     /// The aliases of a collection, sorted. Servers before 1.32 do not have aliases.
     pub async fn aliases(&self, name: &CollectionName) -> Result<Vec<String>> {
-        #[derive(Deserialize)]
-        struct Alias {
-            alias: String,
-            class: String,
-        }
         #[derive(Deserialize)]
         struct Aliases {
             aliases: Option<Vec<Alias>>,
@@ -35,6 +36,16 @@ impl Client {
         let mut names: Vec<String> = ours.map(|alias| alias.alias).collect();
         names.sort();
         Ok(names)
+    }
+
+    /// The collection that an alias leads to, even if that is deleted; `None` if there is no such alias.
+    pub async fn alias_target(&self, alias: &CollectionName) -> Result<Option<CollectionName>> {
+        let reply = self.get(&format!("aliases/{alias}")).await?;
+        if reply.status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let found: Alias = self.parse("show an alias", &reply)?;
+        CollectionName::parse(&found.class).map(Some)
     }
 
     /// Creates an alias. True if it now refers to this collection, false if the name is taken.

@@ -116,6 +116,7 @@ async fn ask(
 ) -> Result<()> {
     let may_ask = args.merge
         || args.block_writes
+        || !args.switch_alias.is_empty()
         || args.resume.restart
         || args.skip_vectors && !args.revectorize;
     if !may_ask {

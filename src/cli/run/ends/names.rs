@@ -117,7 +117,22 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
             alias: None,
         })
     };
-    sources.into_iter().map(names).collect()
+    let mut all = sources
+        .into_iter()
+        .map(names)
+        .collect::<Result<Vec<Names>>>()?;
+    if args.to.as_deref() == Some(":") {
+        // When the command is repeated, a pattern may match the targets of its first run.
+        let renamed = all.iter().filter(|it| it.source != it.target);
+        let targets: Vec<CollectionName> = renamed.map(|it| it.target.clone()).collect();
+        let is_typed = |name: &CollectionName| {
+            patterns
+                .iter()
+                .any(|it| CollectionName::parse(it).is_ok_and(|it| it == *name))
+        };
+        all.retain(|it| is_typed(&it.source) || !targets.contains(&it.source));
+    }
+    Ok(all)
 }
 
 /// Adds a value of `--switch-alias`. Aliases follow the rules of collection names.

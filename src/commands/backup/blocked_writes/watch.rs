@@ -18,7 +18,7 @@ pub(super) const UNBLOCKED: Note<String> = Note::named("unblocked shard");
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
 /// A collection whose writes were just blocked.
-pub(super) struct Watch {
+pub(in crate::commands::backup) struct Watch {
     client: Arc<Client>,
     folder: Arc<JobFolder>,
     name: CollectionName,
@@ -62,18 +62,20 @@ impl Watch {
         Ok(())
     }
 
-    async fn read(&self, page: impl Future<Output = Result<Page>>) -> Result<Page> {
+    /// Gives up `work` at the time limit.
+    pub async fn in_time<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         let left = self
             .limit
             .checked_sub(self.began.elapsed())
             .ok_or_else(|| self.too_slow())?;
-        let read = async {
-            self.check_shards().await?;
-            page.await.inspect_err(|_| *self.checked.lock() = None)
-        };
-        tokio::time::timeout(left, read)
+        tokio::time::timeout(left, work)
             .await
             .map_err(|_| self.too_slow())?
+    }
+
+    async fn read(&self, page: impl Future<Output = Result<Page>>) -> Result<Page> {
+        self.check_shards().await?;
+        page.await.inspect_err(|_| *self.checked.lock() = None)
     }
 
     fn too_slow(&self) -> Error {
@@ -90,7 +92,7 @@ impl Watch {
 /// A source that is watched if its writes are blocked.
 pub(in crate::commands::backup) struct Watched<S> {
     pub(super) source: S,
-    pub(super) watch: Option<Watch>,
+    pub watch: Option<Arc<Watch>>,
 }
 
 impl<S: Source> Source for Watched<S> {
@@ -103,7 +105,7 @@ impl<S: Source> Source for Watched<S> {
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let page = Box::pin(self.source.fetch(lane, cursor, budget));
         match &self.watch {
-            Some(watch) => watch.read(page).await,
+            Some(watch) => watch.in_time(watch.read(page)).await,
             None => page.await,
         }
     }

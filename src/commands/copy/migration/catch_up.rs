@@ -15,12 +15,13 @@ use crate::commands::copy::changes::{Change, Changes, Comparison, GROUP, SKEW, V
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
+use crate::commands::copy::plan::alias;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::reconcile::InOrder;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::Bounds;
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::pipe::Reject;
 use crate::sync::Mutex;
 use crate::weaviate::{CollectionSource, ReadPlan, TenantState, TenantStatus, Wanted};
@@ -84,6 +85,15 @@ impl<'a> CatchUp<'a> {
 
     /// Handles all differences. With blocked writes, compares the handled objects once more.
     pub async fn pass(&mut self, writes_blocked: bool) -> Result<()> {
+        // Somebody may have switched it by hand.
+        let policy = self.member.session.context().policy;
+        if let Some(name) = self.member.alias()?
+            && policy
+                .run("find the alias", || self.member.alias_leads_to_target())
+                .await?
+        {
+            return Err(alias::in_use(&name, &self.member.target.name));
+        }
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);
         while let Err(error) = self.pass_over().await {
@@ -344,6 +354,19 @@ impl<'a> CatchUp<'a> {
             self.left.removed += copier.comparison.count_in_target(keys).await?;
         }
         Ok(deleted)
+    }
+}
+
+impl Member<'_> {
+    /// True if applications already use the target.
+    pub(super) async fn alias_leads_to_target(&self) -> Result<bool> {
+        let Some(alias) = self.alias()? else {
+            return Ok(false);
+        };
+        // The server writes aliases like names of collections.
+        let alias = CollectionName::parse(&alias)?;
+        let aliases = self.target.client.aliases(&self.target.name).await?;
+        Ok(aliases.iter().any(|name| name == alias.as_str()))
     }
 }
 

@@ -16,9 +16,9 @@ use crate::commands::identity::replicas;
 use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::WriteBlock;
 use crate::error::{Error, Kind, Result};
+use crate::event::Event;
 use crate::job::{Job, Verdict};
 use crate::journal::Note;
-use crate::model::CollectionName;
 use crate::retry::Policy;
 
 /// In the job's state: the result of the last pass, as JSON.
@@ -147,7 +147,7 @@ async fn copy_last_changes(
             target_time,
         });
     }
-    switch_if_complete(&members, &mut results).await?;
+    switch_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = millis(began.elapsed());
     Ok(results
         .into_iter()
@@ -204,7 +204,11 @@ async fn last_round(
 }
 
 /// Switches the aliases after the results of the last pass are recorded.
-async fn switch_if_complete(members: &[&Member<'_>], results: &mut [CutOver]) -> Result<()> {
+async fn switch_if_complete(
+    members: &[&Member<'_>],
+    results: &mut [CutOver],
+    at_most: Duration,
+) -> Result<()> {
     let is_complete = results.iter().all(CutOver::is_complete);
     for (member, done) in members.iter().zip(results) {
         done.is_switched = member.alias()?.map(|_| is_complete);
@@ -214,7 +218,7 @@ async fn switch_if_complete(members: &[&Member<'_>], results: &mut [CutOver]) ->
     }
     if is_complete {
         for member in members {
-            member.switch_alias().await?;
+            member.switch_alias(&member.policy_for(at_most)).await?;
         }
     }
     Ok(())
@@ -233,7 +237,9 @@ pub(in crate::commands::copy) async fn switch_aliases(group: &mut [Participant<'
     }
     for (member, facts) in group {
         if is_complete {
-            member.switch_alias().await?;
+            member
+                .switch_alias(&member.session.context().policy)
+                .await?;
         }
         if member.alias()?.is_some() {
             facts.switch(is_complete);
@@ -290,6 +296,9 @@ impl Member<'_> {
     async fn leave_blocked(&self) -> Result<()> {
         let block = self.write_block();
         block.block(&self.session.context().policy).await?;
+        if !(self.seen.to_activate.is_empty() && self.seen.skipped.is_empty()) {
+            self.session.warn(&format!("inactive tenants of `{}` cannot be blocked; they accept writes if somebody activates them", self.request.collection));
+        }
         block.stay()
     }
 
@@ -313,16 +322,6 @@ impl Member<'_> {
         Ok(Some(passed))
     }
 
-    async fn alias_leads_to_target(&self) -> Result<bool> {
-        let Some(alias) = self.alias()? else {
-            return Ok(false);
-        };
-        // The server writes aliases like names of collections.
-        let alias = CollectionName::parse(&alias)?;
-        let aliases = self.target.client.aliases(&self.target.name).await?;
-        Ok(aliases.iter().any(|name| name == alias.as_str()))
-    }
-
     /// Records the result of the last pass.
     fn record(&self, done: &CutOver) -> Result<()> {
         let text = serde_json::to_string(done).map_err(|cause| {
@@ -334,18 +333,21 @@ impl Member<'_> {
     }
 
     /// Points the alias at the target, if there is one.
-    async fn switch_alias(&self) -> Result<()> {
+    async fn switch_alias(&self, policy: &Policy) -> Result<()> {
         let Some(alias) = self.alias()? else {
             return Ok(());
         };
         self.target.guard.check().await?;
         let (client, name) = (&self.target.client, &self.target.name);
-        let policy = self.session.context().policy;
         let switch = || client.point_alias(&alias, name);
         match policy.run("switch the alias", switch).await {
             // Only the reply may be lost.
             Err(error) if !self.alias_leads_to_target().await.unwrap_or(false) => Err(error),
-            _ => Ok(()),
+            _ => {
+                let note = format!("alias `{alias}` now leads to `{name}`");
+                self.session.reporter.event(&Event::Note(&note));
+                Ok(())
+            }
         }
     }
 }

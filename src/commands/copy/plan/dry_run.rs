@@ -62,6 +62,7 @@ async fn decide(
     if session.check_unfinished(identity, &looked.ends.target)? {
         return Ok(None);
     }
+    looked.check_not_in_use()?;
     check_cost(looked)?;
     looked.existing(session).check().await?;
     let Collection::Found(found) = &looked.there else {

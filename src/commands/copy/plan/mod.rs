@@ -1,5 +1,6 @@
 //! The plan of a copy, as the user sees it.
 
+pub(super) mod alias;
 pub(super) mod blocked_writes;
 pub(super) mod dry_run;
 pub(super) mod questions;
@@ -75,6 +76,9 @@ pub(in crate::commands::copy) fn plan_with(
             "alias",
             format!("`{alias}` will point to `{}` after the copy", request.name),
         );
+    }
+    if let Some(now) = &looked.aliased {
+        plan.field("alias leads now to", now);
     }
     blocked_writes::describe(&mut plan, looked);
     plan.field("protocol", lookup::protocol(&ends.target));

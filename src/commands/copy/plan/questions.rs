@@ -1,6 +1,7 @@
 //! What the user must confirm before a copy: each question comes with its plan.
 
 use crate::commands::copy::looked::{Ends, Looked};
+use crate::commands::copy::plan::alias;
 use crate::commands::copy::plan::plan;
 use crate::commands::copy::{CopyRequest, request};
 use crate::commands::identity::{Marks, Same, as_source, ask, check_address};
@@ -21,7 +22,8 @@ pub enum CopyAnswer {
     Cost(String),
 }
 
-/// The questions before a copy: the removal of a partly copied collection, a merge into a collection with data, writes
+/// The questions before a copy: the removal of a partly copied collection, a merge into a collection with data,
+/// an alias that leads to a third collection, writes
 /// that an old server would lose, and vectors that the target's server would compute. Empty if there is nothing to ask, or if the user has already confirmed
 /// the unfinished job.
 pub async fn copy_questions(
@@ -44,6 +46,18 @@ pub async fn copy_questions(
 
 async fn about_collection(session: &Session, looked: &Looked) -> Result<Vec<(Plan, CopyAnswer)>> {
     let (request, mut questions) = (&looked.request, Vec::new());
+    if request.merge {
+        looked.check_not_in_use()?;
+    }
+    let is_third = |name: &&CollectionName| **name != request.collection && **name != request.name;
+    if let Some(third) = looked.aliased.as_ref().filter(is_third) {
+        let mut plan = plan(looked);
+        plan.field(
+            "applications that use the alias",
+            format!("will no longer see the objects of `{third}`"),
+        );
+        questions.push((plan, CopyAnswer::Name(third.clone())));
+    }
     if let Some(cost) = cost(looked)? {
         let mut plan = plan(looked);
         plan.field("vectors to be computed", &cost);
@@ -73,6 +87,7 @@ async fn before_restart(
         return Ok(Vec::new());
     };
     check_address(session, &state, &ends.target)?;
+    alias::check_not_switched(session, &ends.target, &state).await?;
     let mut questions = Vec::new();
     for created in Created::all(&folder, &state)? {
         let server = (&*ends.target, ends.version.as_str());

@@ -3,7 +3,7 @@
 mod change;
 mod look;
 mod ranges;
-mod scope;
+pub(super) mod scope;
 mod selection;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,71 @@
+//! `--switch-alias`: once the alias leads to the target, applications write there. A copy must then neither overwrite nor
+//! delete the target.
+
+use crate::commands::copy::request::ALIAS;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::journal::State;
+use crate::model::CollectionName;
+use crate::weaviate::{Client, Collection};
+
+/// The collection that an alias leads to, if the alias exists. Refuses the name of a collection.
+pub(in crate::commands::copy) async fn look_up(
+    session: &Session,
+    client: &Client,
+    alias: &str,
+) -> Result<Option<CollectionName>> {
+    let (alias, policy) = (CollectionName::parse(alias)?, session.context().policy);
+    if let Collection::Found(_) = policy
+        .run("find the alias", || client.collection(&alias))
+        .await?
+    {
+        let message = format!(
+            "`{alias}` at {} is a collection and cannot become an alias",
+            client.address()
+        );
+        return Err(Error::new(Kind::TargetRefused, message)
+            .with_kept("nothing was changed")
+            .with_hint("pass another name to --switch-alias"));
+    }
+    policy
+        .run("find the alias", || client.alias_target(&alias))
+        .await
+}
+
+/// The error for a copy into a target that is in use.
+pub(in crate::commands::copy) fn in_use(alias: &str, target: &CollectionName) -> Error {
+    Error::new(
+        Kind::Mismatch,
+        format!(
+            "alias `{alias}` already leads to `{target}`, so applications may have written to it"
+        ),
+    )
+    .with_kept(format!("`{target}` was not changed"))
+    .with_hint(
+        "another copy would undo their changes; if you want that, point the alias elsewhere first",
+    )
+}
+
+/// Refuses to delete or overwrite the targets of a job that has switched an alias.
+pub(in crate::commands::copy) async fn check_not_switched(
+    session: &Session,
+    client: &Client,
+    state: &State,
+) -> Result<()> {
+    let (policy, job) = (session.context().policy, &state.job);
+    for (member, target) in (0..).zip(state.spec.identity.targets()) {
+        let Some(alias) = ALIAS.of_member(member).of(state)? else {
+            continue;
+        };
+        let name = CollectionName::parse(&alias)?;
+        let found = policy
+            .run("find the alias", || client.alias_target(&name))
+            .await?;
+        if let Some(target) = found.filter(|found| found.as_str() == target) {
+            return Err(in_use(&alias, &target).with_hint(format!(
+                "run `elysiactl jobs resume {job}` to finish the move, or `elysiactl jobs cancel {job}` to keep everything as it is"
+            )));
+        }
+    }
+    Ok(())
+}
