@@ -5,6 +5,7 @@
 
 pub(super) mod blocked_writes;
 pub(super) mod definition;
+pub(super) mod drain;
 mod tenants;
 
 pub(super) use tenants::{activate, deactivate};
@@ -62,6 +63,9 @@ pub(super) async fn settle(
     let policy = session.first_contact();
     let owed = owed_in(folder, client, name)?.into_iter();
     for owed in owed.filter(|owed| !owed.may_stay()) {
+        if blocked_writes::is_block(&owed) {
+            drain::wait(session, folder).await?;
+        }
         let is_met = policy
             .run("undo temporary changes", || undo(client, &owed))
             .await?;
@@ -97,6 +101,7 @@ pub(super) async fn release_blocks(
         if url != client.address() || !policy.run("check the shards", look).await? {
             continue;
         }
+        drain::wait(session, folder).await?;
         let undone = policy.run("allow writes", || undo(client, &owed)).await?;
         folder.discharge(&owed)?;
         if let Some(note) = undone {

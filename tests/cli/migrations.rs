@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::{Value, json};
@@ -367,4 +367,34 @@ fn an_alias_of_a_third_collection_needs_a_confirmation() {
     world.run(&format!("{words} Current")).with(15);
     assert_eq!(world.writes().len(), 0);
     world.run(&format!("{words} Current --force")).with(0);
+}
+
+/// A slow machine makes the measured time only longer.
+#[test]
+fn the_source_stays_blocked_for_the_drain_time_after_the_switch_also_after_a_kill() {
+    for is_killed in [false, true] {
+        let world = World::with(40);
+        world.store().add_alias("Current", "Article");
+        let words = format!("{COPY} --switch-alias Current --drain 2s --resume");
+        if is_killed {
+            let ended = world.run_killed(&words, 1, ALIAS, Moment::After);
+            assert!(ended.signal.is_some(), "{ended:#?}");
+        }
+        let drained = Arc::new(Mutex::new(Duration::ZERO));
+        let (switched, seen) = (Mutex::new(Instant::now()), drained.clone());
+        world.sandbox.on_request(move |request| {
+            if request.method != "PUT" || request.status.is_some() {
+                return;
+            }
+            if request.path.starts_with(ALIAS.1) {
+                *switched.lock().unwrap() = Instant::now();
+            } else if request.path.starts_with(SHARDS.1) {
+                *seen.lock().unwrap() = switched.lock().unwrap().elapsed();
+            }
+        });
+        let ended = world.run(&words).with(0);
+        assert!(*drained.lock().unwrap() >= Duration::from_secs(2));
+        assert_eq!(ended.stderr.matches("for another 2 s").count(), 1);
+        assert!(world.store().read_only_shards("Article").is_empty());
+    }
 }

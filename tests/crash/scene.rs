@@ -151,6 +151,7 @@ impl Scene {
             block_writes: Some(BlockWrites {
                 at_most: Duration::from_secs(60),
                 stays: false,
+                drain: Some(Duration::from_millis(1)),
             }),
             ..support::copy_request(&server, &server, &format!("{prefix}Copy"))
         };

@@ -90,6 +90,8 @@ pub struct BlockWrites {
     pub at_most: Duration,
     /// True to leave the source blocked after success.
     pub stays: bool,
+    /// How long the source stays blocked after an alias was switched; `None` to choose by the server.
+    pub drain: Option<Duration>,
 }
 
 impl CopyRequest {

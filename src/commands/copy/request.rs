@@ -29,6 +29,8 @@ pub(super) const CATCH_UP: Flag = Flag::named("catch up");
 pub(super) const ALIAS: Note<String> = Note::named("alias");
 /// The time limit of `--block-writes`, in milliseconds.
 const BLOCK_WRITES: Note<u64> = Note::named("block writes");
+/// The time of `--drain`, in milliseconds.
+const DRAIN: Note<u64> = Note::named("drain");
 /// Set if `--leave-blocked` was given.
 const LEAVE_BLOCKED: Flag = Flag::named("leave blocked");
 /// Set if `--revectorize` was given or confirmed.
@@ -114,8 +116,11 @@ pub(super) fn note(request: &CopyRequest, member: Member, state: &mut State) {
         ALIAS.of_member(member).set(state, alias);
     }
     if let Some(block) = &request.block_writes {
-        let limit = u64::try_from(block.at_most.as_millis()).unwrap_or(u64::MAX);
-        BLOCK_WRITES.set(state, &limit);
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        BLOCK_WRITES.set(state, &millis(block.at_most));
+        if let Some(drain) = block.drain {
+            DRAIN.set(state, &millis(drain));
+        }
         if block.stays {
             LEAVE_BLOCKED.set(state);
         }
@@ -127,10 +132,11 @@ pub(super) fn note(request: &CopyRequest, member: Member, state: &mut State) {
 
 /// How the job blocks writes to the source; `None` if no run has asked for that.
 pub(super) fn block_writes(state: &State) -> Result<Option<BlockWrites>> {
-    let limit = BLOCK_WRITES.of(state)?;
+    let (limit, drain) = (BLOCK_WRITES.of(state)?, DRAIN.of(state)?);
     Ok(limit.map(|limit| BlockWrites {
         at_most: Duration::from_millis(limit),
         stays: LEAVE_BLOCKED.is_in(state),
+        drain: drain.map(Duration::from_millis),
     }))
 }
 

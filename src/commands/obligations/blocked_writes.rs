@@ -163,7 +163,7 @@ pub(in crate::commands) fn before(folder: &JobFolder, found: Definition) -> Resu
     Ok(found)
 }
 
-fn is_block(owed: &Obligation) -> bool {
+pub(super) fn is_block(owed: &Obligation) -> bool {
     matches!(owed, Obligation::BlockedWrites { .. })
 }
 

@@ -112,13 +112,22 @@ impl Client {
 
     /// The members of the cluster that do not respond; empty if the key may not read this.
     async fn nodes_away(&self) -> Result<Vec<String>> {
+        Ok(self.members().await?.away())
+    }
+
+    /// False for a cluster, and if the key may not read this.
+    pub(crate) async fn is_single_node(&self) -> Result<bool> {
+        let members = self.members().await?;
+        Ok(members.statistics.len() == 1 && members.away().is_empty())
+    }
+
+    async fn members(&self) -> Result<Members> {
         let reply = match self.get("cluster/statistics").await {
             Err(error) if error.is_transient() => return Err(error),
-            Err(_) => return Ok(Vec::new()),
+            Err(_) => return Ok(Members::default()),
             Ok(reply) => reply,
         };
-        let told = serde_json::from_slice::<Members>(&reply.body).unwrap_or_default();
-        Ok(told.away())
+        Ok(serde_json::from_slice(&reply.body).unwrap_or_default())
     }
 }
 

@@ -107,6 +107,9 @@ pub struct CopyArgs {
     /// Allow writes again and stop if the last changes are not copied within this time
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::positive_duration, requires = "block_writes")]
     pub block_writes_at_most: Duration,
+    /// Leave the source blocked this long after the alias is switched [default: 500ms on one node, up to 65s]
+    #[arg(long, value_name = "TIME", value_parser = values::positive_duration, requires = "block_writes", requires = "switch_alias")]
+    pub drain: Option<Duration>,
     /// Leave the source blocked after success
     #[arg(long, requires = "block_writes")]
     pub leave_blocked: bool,

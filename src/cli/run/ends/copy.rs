@@ -102,6 +102,7 @@ fn request(
         block_writes: args.block_writes.then_some(BlockWrites {
             at_most: args.block_writes_at_most,
             stays: args.leave_blocked,
+            drain: args.drain,
         }),
     })
 }

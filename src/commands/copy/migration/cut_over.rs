@@ -13,13 +13,14 @@ use crate::commands::copy::migration::catch_up::{CatchUp, millis};
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
 use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::identity::replicas;
-use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::WriteBlock;
+use crate::commands::obligations::{self, drain};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Verdict};
 use crate::journal::Note;
 use crate::retry::Policy;
+use crate::weaviate::version_numbers;
 
 /// In the job's state: the result of the last pass, as JSON.
 const PASSED: Note<String> = Note::named("cut over");
@@ -40,6 +41,10 @@ pub(in crate::commands::copy) async fn cut_over(
         && outcome
             .as_ref()
             .is_ok_and(|all| all.iter().all(CutOver::is_complete));
+    if !stays {
+        // Not counted as blocked time: applications already write to the target.
+        drain::wait(first.session, &first.target.folder).await?;
+    }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
         ended = ended.and(match stays {
@@ -128,8 +133,10 @@ async fn copy_last_changes(
     if is_incomplete && switches_aliases(&first.target.folder.state()?) {
         return compare_without_blocking(job, &rounds).await;
     }
+    let mut drain_time = Duration::ZERO;
     for member in &members {
         member.prepare_for_applications().await?;
+        drain_time = drain_time.max(member.drain_time().await?);
     }
     let source_time = first.source.server_time().await?.unwrap_or_default();
     let target_time = first.target.client.server_time().await?.unwrap_or_default();
@@ -146,6 +153,9 @@ async fn copy_last_changes(
             source_time,
             target_time,
         });
+    }
+    if results.iter().all(CutOver::is_complete) {
+        drain::require(&first.target.folder, drain_time)?;
     }
     switch_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = millis(began.elapsed());
@@ -264,6 +274,26 @@ impl Member<'_> {
         replicas::keep(self.session, &self.source, &target.folder)?;
         replicas::keep(self.session, &target.client, &target.folder)?;
         obligations::settle(self.session, &target.folder, &target.client, &target.name).await
+    }
+
+    /// How long the source must stay blocked after its alias is switched.
+    async fn drain_time(&self) -> Result<Duration> {
+        if self.alias()?.is_none() {
+            return Ok(Duration::ZERO);
+        }
+        let asked = block_writes(&self.target.folder.state()?)?;
+        if let Some(time) = asked.and_then(|asked| asked.drain) {
+            return Ok(time);
+        }
+        let policy = self.session.first_contact();
+        let is_single = policy
+            .run("count the nodes", || self.source.is_single_node())
+            .await?;
+        let may_wait = !is_single || !self.source_definition.vectorizers()?.is_empty();
+        Ok(drain::default_time(
+            may_wait,
+            version_numbers(&self.source_version),
+        ))
     }
 
     async fn is_still_blocked(&self, policy: &Policy) -> Result<bool> {

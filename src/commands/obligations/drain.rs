@@ -1,0 +1,66 @@
+//! Leaves a source blocked for a while after its alias was switched.
+//!
+//! A node resolves the alias once, when a write arrives. If the shard is on another node and read-only, it repeats the write
+//! by itself. If the source accepted writes again at once, such a write would be acknowledged and stored in the old
+//! collection (seen with three nodes of 1.40).
+
+use std::time::Duration;
+
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::event::Event;
+use crate::journal::{JobFolder, Note};
+
+/// In the job's state: how long to wait before writes are allowed again, in milliseconds.
+const PENDING: Note<u64> = Note::named("pending drain");
+
+/// How long a server may still work on a write that it has received. `may_wait` is true if the write can wait for another
+/// node or for a vectorizer.
+pub(in crate::commands) fn default_time(may_wait: bool, version: Option<(u32, u32)>) -> Duration {
+    match (may_wait, version >= Some((1, 40))) {
+        (false, _) => Duration::from_millis(500),
+        // A node of 1.40 gives up after about 11 seconds, and one of 1.32 after a minute.
+        (true, true) => Duration::from_secs(15),
+        (true, false) => Duration::from_secs(65),
+    }
+}
+
+/// Makes this run, or whichever allows writes again, wait first. Call it before an alias is switched.
+pub(in crate::commands) fn require(folder: &JobFolder, time: Duration) -> Result<()> {
+    let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    folder.update_state(|state| PENDING.set(state, &millis))?;
+    Ok(())
+}
+
+/// Waits if that is required, once for all collections of the job.
+pub(in crate::commands) async fn wait(session: &Session, folder: &JobFolder) -> Result<()> {
+    let time = Duration::from_millis(PENDING.of(&folder.state()?)?.unwrap_or(0));
+    if time.is_zero() {
+        return Ok(());
+    }
+    if time >= Duration::from_secs(1) {
+        session.reporter.event(&Event::Note(&format!(
+            "the source stays blocked for another {} s, so that writes that were already on their way to it are refused (--drain)",
+            time.as_secs()
+        )));
+    }
+    tokio::time::sleep(time).await;
+    if let Err(error) = require(folder, Duration::ZERO) {
+        // A full disk must not leave the source blocked.
+        session.warn(&format!("cannot record the end of the wait: {error}"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_drains_for_longer_than_its_nodes_repeat_a_write() {
+        assert!(default_time(true, Some((1, 40))).as_secs() > 11);
+        assert!(default_time(true, Some((1, 32))).as_secs() > 60);
+        assert!(default_time(true, None).as_secs() > 60);
+        assert!(default_time(false, Some((1, 32))).as_secs() < 1);
+    }
+}
