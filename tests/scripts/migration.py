@@ -56,6 +56,9 @@ def write(server, keys, rate, stop):
         body = None if method == "DELETE" else json.dumps(as_object(ALIAS, key, number))
         asked = time.monotonic()
         while (answer := server.send(method, path, body))[0] >= 300:
+            if method == "POST" and b"already exists" in answer[1]:
+                # An earlier attempt was refused, but stored. The comparison at the end checks it like any other.
+                break
             assert b"read-only" in answer[1] and time.monotonic() < asked + 120, answer
             time.sleep(0.02)
             longest = max(longest, time.monotonic() - asked)
