@@ -70,9 +70,20 @@ pub(super) async fn settle(
             .run("undo temporary changes", || undo(client, &owed))
             .await?;
         if let Some(note) = is_met {
-            folder.discharge(&owed)?;
-            session.reporter.event(&Event::Note(&note));
+            discharge(session, folder, &owed, &note)?;
         }
+    }
+    Ok(())
+}
+
+/// Forgets a change that was undone, and tells the user. Shards may have been blocked in several steps, and writes are
+/// allowed only when the last one is undone.
+fn discharge(session: &Session, folder: &JobFolder, owed: &Obligation, note: &str) -> Result<()> {
+    folder.discharge(owed)?;
+    let blocks_it =
+        |other: &Obligation| blocked_writes::is_block(other) && other.place() == owed.place();
+    if !blocks_it(owed) || !folder.obligations()?.iter().any(blocks_it) {
+        session.reporter.event(&Event::Note(note));
     }
     Ok(())
 }
@@ -103,9 +114,8 @@ pub(super) async fn release_blocks(
         }
         drain::wait(session, folder).await?;
         let undone = policy.run("allow writes", || undo(client, &owed)).await?;
-        folder.discharge(&owed)?;
         if let Some(note) = undone {
-            session.reporter.event(&Event::Note(&note));
+            discharge(session, folder, &owed, &note)?;
         }
     }
     Ok(())
