@@ -347,7 +347,8 @@ pub(super) fn describe_definition(plan: &mut Plan, definition: &Definition) {
         plan.number("properties", properties.len() as u64);
     }
     if let Ok(vectors) = definition.vectors() {
-        let legacy = if vectors.has_legacy { 1 } else { 0 };
+        // Without named vectors, the server adds an unnamed one to a definition that does not mention it.
+        let legacy = u64::from(vectors.has_legacy || vectors.named.is_empty());
         plan.number("vectors", legacy + vectors.named.len() as u64);
     }
     if let Ok(references) = definition.references()
