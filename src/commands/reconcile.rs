@@ -13,7 +13,7 @@ use crate::commands::pages::Pages;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Member};
 use crate::journal::JobFolder;
-use crate::model::{CollectionName, IdSet, Key, ObjectId, Tenant, Times};
+use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Budget, Source, Suspicion};
 use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, is_closed};
@@ -138,15 +138,14 @@ pub(super) async fn last_update(policy: &Policy, archive: &Archive) -> Result<i6
     Ok(last)
 }
 
-/// The ids of the objects in an archive.
-pub(super) async fn ids(policy: &Policy, archive: &Archive) -> Result<IdSet> {
-    let source = archive.source();
-    let mut archived = InOrder::of(policy, &source, source.lanes());
-    let mut ids = Vec::new();
-    while let Some((key, _)) = archived.next().await? {
-        ids.push(key.id);
+/// The ids of the objects of a source, each once, even if several tenants have it.
+pub(super) async fn ids(policy: &Policy, source: &impl Source) -> Result<BTreeSet<ObjectId>> {
+    let mut keys = InOrder::of(policy, source, source.lanes());
+    let mut ids = BTreeSet::new();
+    while let Some((key, _)) = keys.next().await? {
+        ids.insert(key.id);
     }
-    Ok(IdSet::of(ids))
+    Ok(ids)
 }
 
 /// One lane per frame, sorted by first key. The lanes of a backup do not overlap, so this is the order of keys.

@@ -12,7 +12,7 @@ use crate::commands::session::Session;
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::job::Identity;
+use crate::job::{Identity, Tally};
 use crate::journal::{JobFolder, State};
 use crate::model::{Definition, Filter, IdSet, closest};
 use crate::pipe::Selection;
@@ -189,9 +189,18 @@ impl Subset {
         objects.into_iter().chain(properties).collect()
     }
 
-    /// A sentence about ids that do not exist, if `found` objects were found.
-    pub(super) fn missing_ids(&self, found: u64) -> Option<String> {
-        let ids = self.ids.as_ref().filter(|_| self.filter.is_none())?;
+    /// The ids that must exist. With a filter, an object may exist and not be selected.
+    pub(super) fn required_ids(&self) -> Option<&IdSet> {
+        self.ids
+            .as_ref()
+            .filter(|_| self.filter.is_none() && !self.may_lack_ids)
+    }
+
+    /// A sentence about ids that do not exist. Where an id can occur more than once, as in several tenants, the number of
+    /// objects does not show that, and the caller has counted the `distinct` ids.
+    pub(super) fn missing_ids(&self, objects: Tally, distinct: Option<u64>) -> Option<String> {
+        let ids = self.required_ids()?;
+        let found = (objects.accepted + objects.rejected).min(distinct.unwrap_or(u64::MAX));
         let missing = (ids.len() as u64).checked_sub(found)?;
         (missing > 0).then(|| {
             let all = grouped(ids.len() as u64);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use elysiactl::sandbox::{Activity, Dumped, Settings, Store, sample_definition};
+use elysiactl::sandbox::{Activity, Dumped, Settings, Store, sample_definition, sample_id};
 use serde_json::{Value, json};
 use support::program::{Ended, Moment, World, start};
 
@@ -110,6 +110,32 @@ fn ids_select_exactly_these_objects_and_missing_ones_are_reported() {
     world.run("col clear Article --force --ids @ids").with(0);
     assert_eq!(world.store().count("Article"), 300 - wanted.len());
     assert!(all(&world, "Article").is_disjoint(&wanted));
+}
+
+#[test]
+fn an_id_in_two_tenants_does_not_hide_a_missing_id() {
+    let world = World::new(Settings::default());
+    hot(&world, &["b"]);
+    world.store().add_tenant("Article", "a", Activity::Hot);
+    world.store().fill("Article", 1, 4, 1);
+    let whole = world.run("col backup Article -o out").with(0).path();
+    world.store().set_activity("Article", "b", Activity::Cold);
+    let [twice, once, nowhere] = [0, 1, 300].map(|position| sample_id("Article", 1, position));
+    for (other, code) in [(once, 0), (nowhere, 3)] {
+        for verb in [
+            "backup Article -o out --activate-tenants".to_owned(),
+            format!("copy Article Copy{code} --activate-tenants"),
+            format!("restore {} --name Restored{code}", whole.display()),
+        ] {
+            let ended = world
+                .run(&format!("col {verb} --ids {twice},{other}"))
+                .with(code);
+            let is_reported = ended.stderr.contains("ids without an object: 1 of 2");
+            assert_eq!(is_reported, other == nowhere, "{ended:#?}");
+        }
+    }
+    assert_eq!(world.store().count("Copy3"), 2);
+    assert_eq!(world.store().tenants("Article")["b"], Activity::Cold);
 }
 
 #[test]

@@ -151,11 +151,16 @@ impl Backup<'_> {
             .sum()
     }
 
-    /// Selected ids that do not exist.
-    pub(super) fn missing_ids(&self, job: &Job) -> Option<String> {
-        let subset = &self.request.subset;
-        let missing = subset.missing_ids(job.tally.accepted + job.tally.rejected);
-        missing.filter(|_| !subset.may_lack_ids)
+    /// The number of selected ids that were found in any tenant; `None` without ids or tenants.
+    pub(super) async fn distinct_ids(&self, facts: &BackupFacts) -> Result<Option<u64>> {
+        if self.request.subset.required_ids().is_none() || self.seen.tenants.is_empty() {
+            return Ok(None);
+        }
+        let archive = self.unfinished_archive(facts)?.sealed()?;
+        let mut ids = reconcile::ids(&self.session.context().policy, &archive.source()).await?;
+        let unreadable = reconcile::read_rejected(&self.folder, 0)?;
+        ids.extend(unreadable.iter().map(|key| key.id));
+        Ok(Some(ids.len() as u64))
     }
 
     /// Offloaded tenants, which cannot be in the archive.

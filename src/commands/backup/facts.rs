@@ -52,6 +52,8 @@ pub(super) struct BackupFacts {
     at_end: Option<AtEnd>,
     compared: Option<Compared>,
     verification: Option<Verification>,
+    /// With `--ids` and tenants: how many of the ids were found.
+    pub distinct_ids: Option<u64>,
 }
 
 impl engine::Learned for BackupFacts {

@@ -52,7 +52,10 @@ impl Verb for Backup<'_> {
             }
             Stage::LookAgain => facts.end(self.look_again().await?),
             Stage::Seal => self.seal(job, &facts, None)?,
-            Stage::Compare => facts.compare(self.compare_ids(job, &facts).await?),
+            Stage::Compare => {
+                facts.compare(self.compare_ids(job, &facts).await?);
+                facts.distinct_ids = self.distinct_ids(&facts).await?;
+            }
             Stage::SealAgain => self.seal(job, &facts, Some(facts.compared()?.census))?,
             Stage::Publish => self.publish(&facts)?,
             Stage::Verify => facts.verify(self.verify(&facts).await?),
@@ -102,7 +105,9 @@ impl Verb for Backup<'_> {
         let left_out: Vec<String> = [
             unlisted_objects(compared),
             self.offloaded(),
-            self.missing_ids(job),
+            self.request
+                .subset
+                .missing_ids(job.tally, facts.distinct_ids),
             interrupted,
         ]
         .into_iter()

@@ -22,6 +22,8 @@ pub(super) enum Stage {
     CheckConflicts,
     /// Create the tenants, all of them active.
     CreateTenants,
+    /// With `--ids` and tenants: count the ids that any tenant of the source has.
+    FindIds,
     /// With `--catch-up`: copy what was changed in the source in the meantime.
     CatchUp,
     /// Compare the ids of both ends, and the objects that changed in the source in the meantime.
@@ -44,6 +46,7 @@ impl engine::Stage for Stage {
             Stage::Create => "create",
             Stage::CheckConflicts => "check conflicts",
             Stage::CreateTenants => "create tenants",
+            Stage::FindIds => "find ids",
             Stage::CatchUp => "catch up",
             Stage::Compare => "compare",
             Stage::Verify => "verify",
@@ -79,6 +82,8 @@ pub(super) struct MemberFacts {
     cut_over: Option<CutOver>,
     /// True once the collection is handed over to the user.
     pub is_released: bool,
+    /// The result of [`Stage::FindIds`].
+    pub distinct_ids: Option<u64>,
 }
 
 /// The result of [`Stage::Create`].

@@ -1,28 +1,23 @@
-//! One collection of a copy: its source, its target and their comparison.
+//! One collection of a copy: its source and its target.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::commands::copy::CopyRequest;
-use crate::commands::copy::changes::{Changes, Comparison};
+use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
-use crate::commands::copy::request::{ALIAS, CATCH_UP, is_reshaped};
+use crate::commands::copy::request::{ALIAS, is_reshaped};
 use crate::commands::copy::source::WrittenObjects;
-use crate::commands::diff::{CopiedPart, End, verify_copy};
-use crate::commands::identity::{Guard, replicas};
+use crate::commands::identity::Guard;
 use crate::commands::session::Session;
 use crate::commands::source::{Seen, list_aliases};
 use crate::commands::target::{
-    Additions, ConflictSink, ContentHasher, ExistingObjects, FoundConflicts, Target, lost_blobs,
-    refuse_conflicts,
+    Additions, ConflictSink, ContentHasher, ExistingObjects, Target, lost_blobs,
 };
-use crate::commands::tenants::activation::{ActivatingSource, TenantsToActivate, UNCOUNTED};
-use crate::commands::verify::stage;
-use crate::commands::verify::stage::Verification;
+use crate::commands::tenants::activation::{ActivatingSource, UNCOUNTED};
 use crate::commands::{lookup, obligations, reconcile};
 use crate::count::counted;
 use crate::error::{Error, Result};
-use crate::event::Event;
 use crate::format::Shape;
 use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
@@ -31,9 +26,6 @@ use crate::weaviate::{
     Client, Collection, CollectionSink, CollectionSource, ReadPlan, ReferenceSink, Requirements,
     TenantState, version_numbers, with_names, with_properties,
 };
-
-/// The maximum number of rejected objects that are looked up in the source.
-const MAX_LOOKED_UP: usize = 1_000;
 
 /// The current definitions of both ends. Applications may add properties to the source during a copy.
 pub(super) struct Definitions {
@@ -167,7 +159,7 @@ impl Member<'_> {
     }
 
     /// The tenants that are copied and still exist.
-    fn copied(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
+    pub fn copied(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
         let (tenants, followed) = (&facts.created()?.tenants, facts.followed_tenants());
         let is_copied = |tenant: &&Tenant| {
             let mut copied = tenants.iter();
@@ -180,7 +172,7 @@ impl Member<'_> {
         Ok(copied.into_iter().collect())
     }
 
-    fn source(&self, tenants: &[Tenant], plan: ReadPlan) -> ActivatingSource {
+    pub fn source(&self, tenants: &[Tenant], plan: ReadPlan) -> ActivatingSource {
         let (client, name) = (self.source.clone(), self.request.collection.clone());
         let source = CollectionSource::new(client.clone(), name.clone(), tenants.to_vec(), plan)
             .counted(self.seen.counts.iter().cloned())
@@ -306,115 +298,6 @@ impl Member<'_> {
             began: self.began,
             ..comparison
         })
-    }
-
-    /// With `--on-conflict fail`: refuses if an existing object differs, before anything is written.
-    pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let copied = self.copied(facts)?.into_iter();
-        let active = copied.filter(|tenant| !self.seen.to_activate.contains(tenant));
-        let comparison = Comparison {
-            // Every object is compared, whatever its time.
-            began: 0,
-            ..self.comparison(&self.definitions().await?, &active.collect::<Vec<Tenant>>())?
-        };
-        let differing = comparison.count().await?.changed;
-        match differing {
-            0 => Ok(()),
-            count => {
-                let (name, words) = (&self.target.name, self.target.rules.words);
-                Err(refuse_conflicts(name, words, count).with_kept("nothing was written"))
-            }
-        }
-    }
-
-    /// Counts what differs between source and target.
-    pub async fn compare(&self, job: &Job, facts: &MemberFacts) -> Result<Changes> {
-        self.session.reporter.event(&Event::Stage {
-            doing: "compare the ids of source and target",
-        });
-        self.source_guard.check().await?;
-        self.target.guard.check().await?;
-        replicas::keep(self.session, &self.source, &self.target.folder)?;
-        replicas::keep(self.session, &self.target.client, &self.target.folder)?;
-        let followed = facts.followed_tenants();
-        let tenants = self.source_tenants(facts, &followed).await?;
-        let now = self.definitions().await?;
-        let comparison = Comparison {
-            rejected: self.rejected(facts)?,
-            ..self.comparison(&now, &tenants.active)?
-        };
-        let mut changes = comparison.count().await?;
-        changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
-        self.target.count_what_is_left().await?;
-        if self.request.merge && !CATCH_UP.is_in(&self.target.folder.state()?) {
-            // The target may hold other objects. With --catch-up it is meant to equal the source.
-            changes.removed = 0;
-        }
-        // Some of them were kept on request.
-        let kept = FoundConflicts::of(job, self.number).kept;
-        changes.changed = changes.changed.saturating_sub(kept);
-        changes.uncounted = self.uncounted()?;
-        tenants.count_in(&mut changes);
-        if facts.caught_up().is_none() {
-            changes.gone = self.gone(&comparison.rejected).await?;
-        }
-        Ok(changes)
-    }
-
-    /// The number of rejected objects that were deleted from the source. If there are many, they are not looked up.
-    async fn gone(&self, rejected: &BTreeSet<Key>) -> Result<u64> {
-        let mut gone = 0;
-        for key in rejected.iter().take(MAX_LOOKED_UP) {
-            let there = self.source.has_object(&self.request.collection, key);
-            gone += u64::from(!there.await?);
-        }
-        Ok(gone)
-    }
-
-    /// True if any run of the job has asked for the comparison.
-    pub fn is_to_be_verified(&self) -> Result<bool> {
-        Ok(stage::WANTED.is_in(&self.target.folder.state()?))
-    }
-
-    /// Compares every object.
-    pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
-        let end = |connection, name: &crate::model::CollectionName| End::Collection {
-            connection: Box::new(Clone::clone(connection)),
-            name: name.clone(),
-        };
-        let tenants = match self.source_definition.has_tenants()? {
-            true => Some(self.copied(facts)?.into_iter().collect()),
-            false => None,
-        };
-        let skipped = match self.request.skip_references {
-            true => self.source_definition.references()?,
-            false => Vec::new(),
-        };
-        let part = CopiedPart {
-            source: end(&self.request.source, &self.request.collection),
-            target: end(&self.request.target, &self.request.name),
-            selection: Selection {
-                tenants,
-                without_vectors: self.request.skip_vectors,
-                left_out_properties: skipped.into_iter().map(|it| it.name).collect(),
-                ..self.selection.clone()
-            },
-            renames: self.renames.clone(),
-            rejected: self.rejected(facts)?,
-            merged: self.request.merge,
-            keeps: self.request.keeps_existing(),
-            began: self.began,
-            cut_over: facts
-                .cut_over_done()
-                .map(|done| (done.target_time, done.source_time)),
-            to_activate: TenantsToActivate {
-                tenants: self.seen.to_activate.clone(),
-                folder: self.target.folder.clone(),
-            },
-        };
-        let comparison = verify_copy(self.session, part);
-        let made = stage::make(self.session, &self.target.folder, comparison).await;
-        made.map_err(|error| error.within("source and target were not compared"))
     }
 
     /// Sets tenant states, automation flags and aliases.

@@ -2,6 +2,7 @@
 
 mod already_done;
 mod changes;
+mod checks;
 mod claim;
 mod facts;
 mod looked;

@@ -80,8 +80,7 @@ impl Member<'_> {
         verdict = verdict.max(judge_changes(facts.changes()?, &mut notes));
         notes.extend(self.request.subset.sentences(tally.accepted));
         let mut left_out = self.left_out(facts)?;
-        let found = tally.accepted + tally.rejected;
-        left_out.extend(self.request.subset.missing_ids(found));
+        left_out.extend(self.request.subset.missing_ids(tally, facts.distinct_ids));
         if !left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
         }

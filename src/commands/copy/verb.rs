@@ -113,6 +113,9 @@ async fn run_one(
             let tenants = facts.created()?.tenants.clone();
             member.target.make_tenants(tenants).await?;
         }
+        Stage::FindIds if member.may_repeat_ids() => {
+            facts.distinct_ids = Some(member.count_distinct_ids(facts).await?)
+        }
         Stage::Compare => facts.compare(member.compare(job, facts).await?),
         Stage::Verify => facts.verify(member.verify(facts).await?),
         Stage::Settle => facts.settle(member.settle(facts).await?),
@@ -133,10 +136,13 @@ impl Verb for Copy<'_> {
     fn before(&self, _: &CopyFacts) -> Result<Vec<Stage>> {
         let mut requests = self.members.iter().map(|member| &member.request);
         let fails = requests.any(|it| it.merge && it.on_conflict == ConflictPolicy::Fail);
-        Ok(match fails {
-            true => vec![Stage::Create, Stage::CheckConflicts, Stage::CreateTenants],
-            false => vec![Stage::Create, Stage::CreateTenants],
-        })
+        let mut stages = vec![Stage::Create];
+        stages.extend(fails.then_some(Stage::CheckConflicts));
+        stages.push(Stage::CreateTenants);
+        if self.members.iter().any(Member::may_repeat_ids) {
+            stages.push(Stage::FindIds);
+        }
+        Ok(stages)
     }
 
     fn after(&self, facts: &CopyFacts) -> Result<Vec<Stage>> {

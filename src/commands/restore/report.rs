@@ -34,7 +34,8 @@ impl Member<'_> {
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(self.request.subset.sentences(tally.accepted));
-        if let Some(missing) = (self.request.subset).missing_ids(tally.accepted + tally.rejected) {
+        let distinct = facts.taken()?.distinct_ids;
+        if let Some(missing) = self.request.subset.missing_ids(tally, distinct) {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }

@@ -43,7 +43,9 @@ impl Seen {
         if !wanted.ids.is_empty() && wanted.ids != own.ids {
             self.only.ids = Some(match ids {
                 Some(ids) => ids.clone(),
-                None => reconcile::ids(policy, archive).await?,
+                None => IdSet::of(Vec::from_iter(
+                    reconcile::ids(policy, &archive.source()).await?,
+                )),
             });
         }
         if !wanted.properties.is_empty() {

@@ -27,6 +27,8 @@ pub(in crate::commands::restore) struct Contents {
     pub count: u64,
     /// The number of objects in each tenant.
     pub tenants: BTreeMap<Tenant, u64>,
+    /// If ids are selected: how many of them occur.
+    pub distinct_ids: Option<u64>,
     /// The dimensions of the vectors.
     pub lengths: Lengths,
     /// Objects with vectors that the definition lacks, by vector name.
@@ -108,6 +110,7 @@ async fn read(
     let source = archive.source().only(measure.selection.clone());
     let mut reader = Reader::new(measure, !archive.is_ours())?;
     let mut repeats = (!archive.is_ours()).then(|| Repeats::of(archive.object_count()));
+    let mut ids = measure.selection.ids.is_some().then(BTreeSet::new);
     for bounds in source.lanes() {
         let mut lane = Lane::alone(bounds);
         loop {
@@ -116,6 +119,10 @@ async fn read(
             page.objects.walk(&mut reader)?;
             if let Some(repeats) = &mut repeats {
                 page.keys.iter().for_each(|key| repeats.see(key));
+            }
+            if let Some(ids) = &mut ids {
+                ids.extend(page.keys.iter().map(|key| key.id));
+                ids.extend(page.unreadable.iter().map(|reject| reject.key.id));
             }
             let unreadable = page.unreadable.iter();
             unreadable.for_each(|reject| reader.found.add(&reject.key.tenant));
@@ -129,6 +136,7 @@ async fn read(
     if let Some(repeats) = repeats {
         reader.found.repeated = repeats.all(&source, stop).await?;
     }
+    reader.found.distinct_ids = ids.map(|ids| ids.len() as u64);
     Ok(reader.found)
 }
 

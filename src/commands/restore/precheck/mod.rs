@@ -47,6 +47,8 @@ pub(super) struct Taken {
     pub expected: u64,
     /// The number of these that a later object with the same id overwrites.
     pub repeated: u64,
+    /// With `--ids`: how many of the ids the archive has.
+    pub distinct_ids: Option<u64>,
 }
 
 impl Precheck<'_> {

@@ -61,6 +61,7 @@ impl Precheck<'_> {
             left_out,
             expected,
             repeated: repeated_objects,
+            distinct_ids: self.contents.get().and_then(|found| found.distinct_ids),
         })
     }
 

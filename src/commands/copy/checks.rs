@@ -1,0 +1,147 @@
+//! The stages that check one collection of a copy and write nothing: conflicts and selected ids before the copy, the
+//! differences between both ends after it.
+
+use std::collections::BTreeSet;
+
+use crate::commands::copy::changes::{Changes, Comparison};
+use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::member::Member;
+use crate::commands::copy::request::CATCH_UP;
+use crate::commands::diff::{CopiedPart, End, verify_copy};
+use crate::commands::identity::replicas;
+use crate::commands::reconcile;
+use crate::commands::target::{FoundConflicts, refuse_conflicts};
+use crate::commands::tenants::activation::TenantsToActivate;
+use crate::commands::verify::stage::{self, Verification};
+use crate::error::Result;
+use crate::event::Event;
+use crate::job::Job;
+use crate::model::{Key, Tenant};
+use crate::pipe::Selection;
+use crate::weaviate::ReadPlan;
+
+/// The maximum number of rejected objects that are looked up in the source.
+const MAX_LOOKED_UP: usize = 1_000;
+
+impl Member<'_> {
+    /// True if ids are selected that several tenants may have.
+    pub fn may_repeat_ids(&self) -> bool {
+        self.request.subset.required_ids().is_some() && !self.seen.tenants.is_empty()
+    }
+
+    /// The number of selected ids that any copied tenant has.
+    pub async fn count_distinct_ids(&self, facts: &MemberFacts) -> Result<u64> {
+        let source = self.source(&self.copied(facts)?, ReadPlan::KeysOverRest);
+        let ids = reconcile::ids(&self.session.context().policy, &source.without_counts()).await?;
+        Ok(ids.len() as u64)
+    }
+
+    /// With `--on-conflict fail`: refuses if an existing object differs, before anything is written.
+    pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
+        let copied = self.copied(facts)?.into_iter();
+        let active = copied.filter(|tenant| !self.seen.to_activate.contains(tenant));
+        let comparison = Comparison {
+            // Every object is compared, whatever its time.
+            began: 0,
+            ..self.comparison(&self.definitions().await?, &active.collect::<Vec<Tenant>>())?
+        };
+        let differing = comparison.count().await?.changed;
+        match differing {
+            0 => Ok(()),
+            count => {
+                let (name, words) = (&self.target.name, self.target.rules.words);
+                Err(refuse_conflicts(name, words, count).with_kept("nothing was written"))
+            }
+        }
+    }
+
+    /// Counts what differs between source and target.
+    pub async fn compare(&self, job: &Job, facts: &MemberFacts) -> Result<Changes> {
+        self.session.reporter.event(&Event::Stage {
+            doing: "compare the ids of source and target",
+        });
+        self.source_guard.check().await?;
+        self.target.guard.check().await?;
+        replicas::keep(self.session, &self.source, &self.target.folder)?;
+        replicas::keep(self.session, &self.target.client, &self.target.folder)?;
+        let followed = facts.followed_tenants();
+        let tenants = self.source_tenants(facts, &followed).await?;
+        let now = self.definitions().await?;
+        let comparison = Comparison {
+            rejected: self.rejected(facts)?,
+            ..self.comparison(&now, &tenants.active)?
+        };
+        let mut changes = comparison.count().await?;
+        changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
+        self.target.count_what_is_left().await?;
+        if self.request.merge && !CATCH_UP.is_in(&self.target.folder.state()?) {
+            // The target may hold other objects. With --catch-up it is meant to equal the source.
+            changes.removed = 0;
+        }
+        // Some of them were kept on request.
+        let kept = FoundConflicts::of(job, self.number).kept;
+        changes.changed = changes.changed.saturating_sub(kept);
+        changes.uncounted = self.uncounted()?;
+        tenants.count_in(&mut changes);
+        if facts.caught_up().is_none() {
+            changes.gone = self.gone(&comparison.rejected).await?;
+        }
+        Ok(changes)
+    }
+
+    /// The number of rejected objects that were deleted from the source. If there are many, they are not looked up.
+    async fn gone(&self, rejected: &BTreeSet<Key>) -> Result<u64> {
+        let mut gone = 0;
+        for key in rejected.iter().take(MAX_LOOKED_UP) {
+            let there = self.source.has_object(&self.request.collection, key);
+            gone += u64::from(!there.await?);
+        }
+        Ok(gone)
+    }
+
+    /// True if any run of the job has asked for the comparison.
+    pub fn is_to_be_verified(&self) -> Result<bool> {
+        Ok(stage::WANTED.is_in(&self.target.folder.state()?))
+    }
+
+    /// Compares every object.
+    pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
+        let end = |connection, name: &crate::model::CollectionName| End::Collection {
+            connection: Box::new(Clone::clone(connection)),
+            name: name.clone(),
+        };
+        let tenants = match self.source_definition.has_tenants()? {
+            true => Some(self.copied(facts)?.into_iter().collect()),
+            false => None,
+        };
+        let skipped = match self.request.skip_references {
+            true => self.source_definition.references()?,
+            false => Vec::new(),
+        };
+        let part = CopiedPart {
+            source: end(&self.request.source, &self.request.collection),
+            target: end(&self.request.target, &self.request.name),
+            selection: Selection {
+                tenants,
+                without_vectors: self.request.skip_vectors,
+                left_out_properties: skipped.into_iter().map(|it| it.name).collect(),
+                ..self.selection.clone()
+            },
+            renames: self.renames.clone(),
+            rejected: self.rejected(facts)?,
+            merged: self.request.merge,
+            keeps: self.request.keeps_existing(),
+            began: self.began,
+            cut_over: facts
+                .cut_over_done()
+                .map(|done| (done.target_time, done.source_time)),
+            to_activate: TenantsToActivate {
+                tenants: self.seen.to_activate.clone(),
+                folder: self.target.folder.clone(),
+            },
+        };
+        let comparison = verify_copy(self.session, part);
+        let made = stage::make(self.session, &self.target.folder, comparison).await;
+        made.map_err(|error| error.within("source and target were not compared"))
+    }
+}
