@@ -31,4 +31,5 @@ mod refusals;
 mod rejects;
 mod report;
 mod selections;
+mod stale_moves;
 mod terminal;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::copy::looked::{Ends, Known, Looked};
+use crate::commands::copy::migration::pause;
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::first;
 use crate::commands::copy::{CopyRequest, request};
@@ -163,6 +164,10 @@ pub(super) async fn claim(
             return restart(session, identity, group, (folder, &state)).await;
         }
         if let Fate::Continues = recognise_targets(session, group, (&folder, &state)).await? {
+            for (member, looked) in (0..).zip(group) {
+                alias::check_not_taken(&state, (member, &looked.request), looked.aliased.as_ref())?;
+            }
+            pause::check_targets_unused(session, group, &state).await?;
             folder.update_state(|state| note_requests(group, state))?;
             return session.resume_job(folder);
         }
@@ -312,6 +317,13 @@ async fn begin(
         state.address = Some(ends.target.address().to_owned());
         note_source(state, &ends.source, request.source_reached.as_ref());
         note_requests(group, state);
+        for (member, looked) in (0..).zip(group) {
+            if let Some(name) = &looked.aliased {
+                request::ALIASED
+                    .of_member(member)
+                    .set(state, &name.to_string());
+            }
+        }
         if let Some(time) = seen.server_time {
             SERVER_TIME.set(state, &time);
         }

@@ -106,6 +106,11 @@ impl CopyRequest {
         }
     }
 
+    /// True for a collection that is neither the source nor the target.
+    fn is_third(&self, name: &CollectionName) -> bool {
+        *name != self.collection && *name != self.name
+    }
+
     /// True if existing objects that differ may be kept.
     fn keeps_existing(&self) -> bool {
         let policy = self.on_conflict;
@@ -180,7 +185,9 @@ async fn look_and_copy(
     let subject = subject_of(&identity.targets().collect::<Vec<&str>>());
     let claimed = Box::pin(claim(session, identity, &group, earlier)).await?;
     let verb = verb(session, group, &claimed)?;
-    let outcome = session.run(&verb, claimed, &subject).await;
+    let run = Box::pin(session.run(&verb, claimed, &subject));
+    let outcome =
+        migration::pause::with_heartbeat(&request::first(&verb.members)?.target, run).await;
     for member in &verb.members {
         member.put_tenants_back(&outcome).await?;
     }

@@ -27,6 +27,8 @@ const FORCE_SCHEMA: Flag = Flag::named("force schema");
 pub(super) const CATCH_UP: Flag = Flag::named("catch up");
 /// The alias of `--switch-alias`.
 pub(super) const ALIAS: Note<String> = Note::named("alias");
+/// The collection that the alias led to when the user confirmed the plan.
+pub(super) const ALIASED: Note<String> = Note::named("aliased");
 /// The time limit of `--block-writes`, in milliseconds.
 const BLOCK_WRITES: Note<u64> = Note::named("block writes");
 /// The time of `--drain`, in milliseconds.

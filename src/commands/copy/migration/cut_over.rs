@@ -11,6 +11,7 @@ use crate::commands::copy::facts::{CutOver, MemberFacts};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::catch_up::{CatchUp, millis};
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
+use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::identity::replicas;
 use crate::commands::obligations::blocked_writes::WriteBlock;
@@ -19,6 +20,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Verdict};
 use crate::journal::Note;
+use crate::model::CollectionName;
 use crate::retry::Policy;
 use crate::weaviate::version_numbers;
 
@@ -155,6 +157,9 @@ async fn copy_last_changes(
         });
     }
     if results.iter().all(CutOver::is_complete) {
+        for member in &members {
+            member.check_alias(&member.policy_for(at_most)).await?;
+        }
         drain::require(&first.target.folder, drain_time)?;
     }
     switch_if_complete(&members, &mut results, at_most).await?;
@@ -238,6 +243,7 @@ async fn switch_if_complete(
 pub(in crate::commands::copy) async fn switch_aliases(group: &mut [Participant<'_>]) -> Result<()> {
     let mut is_complete = true;
     for (member, facts) in &*group {
+        member.check_alias(&member.session.context().policy).await?;
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.lost_anyway()?.is_empty();
@@ -360,6 +366,21 @@ impl Member<'_> {
         let folder = &self.target.folder;
         folder.update_state(|state| PASSED.of_member(self.number).set(state, &text))?;
         Ok(())
+    }
+
+    /// Refuses if another move has switched the alias in the meantime.
+    async fn check_alias(&self, policy: &Policy) -> Result<()> {
+        let Some(name) = self.alias()? else {
+            return Ok(());
+        };
+        let (name, target) = (CollectionName::parse(&name)?, &self.target);
+        let look = || target.client.alias_target(&name);
+        let found = policy.run("find the alias", look).await?;
+        alias::check_not_taken(
+            &target.folder.state()?,
+            (self.number, &self.request),
+            found.as_ref(),
+        )
     }
 
     /// Points the alias at the target, if there is one.

@@ -6,6 +6,7 @@
 mod batch;
 mod catch_up;
 mod cut_over;
+pub(super) mod pause;
 mod rounds;
 
 pub(super) use cut_over::{cut_over, switch_aliases};

@@ -1,9 +1,11 @@
 //! `--switch-alias`: once the alias leads to the target, applications write there. A copy must then neither overwrite nor
 //! delete the target.
 
-use crate::commands::copy::request::ALIAS;
+use crate::commands::copy::CopyRequest;
+use crate::commands::copy::request::{ALIAS, ALIASED};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
+use crate::job::Member;
 use crate::journal::State;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, Collection};
@@ -44,6 +46,27 @@ pub(in crate::commands::copy) fn in_use(alias: &str, target: &CollectionName) ->
     .with_hint(
         "another copy would undo their changes; if you want that, point the alias elsewhere first",
     )
+}
+
+/// Refuses to take the alias from a third collection that the user was not asked about: another move has finished since
+/// the job started. The alias now leads to `found`.
+pub(in crate::commands::copy) fn check_not_taken(
+    state: &State,
+    (member, request): (Member, &CopyRequest),
+    found: Option<&CollectionName>,
+) -> Result<()> {
+    let confirmed = ALIASED.of_member(member).of(state)?;
+    let is_new = |name: &&CollectionName| {
+        request.is_third(name) && confirmed.as_deref() != Some(name.as_str())
+    };
+    let Some(third) = found.filter(is_new) else {
+        return Ok(());
+    };
+    let job = &state.job;
+    let message = format!("the alias now leads to `{third}`, which job {job} does not copy");
+    Err(Error::new(Kind::Mismatch, message)
+.with_kept("the alias was not changed")
+.with_hint(format!("applications may have written to `{third}`; to give up this move, run `elysiactl jobs cancel {job}`")))
 }
 
 /// Refuses to delete or overwrite the targets of a job that has switched an alias.

@@ -23,9 +23,8 @@ pub enum CopyAnswer {
 }
 
 /// The questions before a copy: the removal of a partly copied collection, a merge into a collection with data,
-/// an alias that leads to a third collection, writes
-/// that an old server would lose, and vectors that the target's server would compute. Empty if there is nothing to ask, or if the user has already confirmed
-/// the unfinished job.
+/// an alias that leads to a third collection, writes that an old server would lose, and vectors that the target's server
+/// would compute. Empty if there is nothing to ask, or if the user has already confirmed the unfinished job.
 pub async fn copy_questions(
     session: &Session,
     requests: &[CopyRequest],
@@ -49,8 +48,7 @@ async fn about_collection(session: &Session, looked: &Looked) -> Result<Vec<(Pla
     if request.merge {
         looked.check_not_in_use()?;
     }
-    let is_third = |name: &&CollectionName| **name != request.collection && **name != request.name;
-    if let Some(third) = looked.aliased.as_ref().filter(is_third) {
+    if let Some(third) = looked.aliased.as_ref().filter(|it| request.is_third(it)) {
         let mut plan = plan(looked);
         plan.field(
             "applications that use the alias",

@@ -1,0 +1,138 @@
+//! Notices that applications have started to use the target while a move was interrupted.
+//!
+//! Catching up would undo their writes, and on another server no alias shows that they have moved. So a running job keeps
+//! recording the time, and a later run looks for objects that are clearly younger. Only the target's clock is compared.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::commands::copy::looked::Looked;
+use crate::commands::copy::request::{CATCH_UP, first};
+use crate::commands::obligations::definition::active;
+use crate::commands::reconcile::InOrder;
+use crate::commands::session::Session;
+use crate::commands::target::Target;
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::job::Bounds;
+use crate::journal::{Note, State};
+use crate::model::Tenant;
+use crate::weaviate::{Client, Collection, CollectionSource, ReadPlan, Wanted};
+
+/// When the job was last running, by the target's clock, in Unix milliseconds.
+const RUNNING_AT: Note<i64> = Note::named("running at");
+const INTERVAL: Duration = Duration::from_secs(30);
+/// How much later a write of the job itself may be stored, in milliseconds: one interval, 90 s for a batch in flight, and
+/// 60 s between the clocks of two nodes.
+const MARGIN: i64 = 180_000;
+
+/// Runs the job. If it will catch up in a collection of its own, records the time while it runs.
+pub(in crate::commands::copy) async fn with_heartbeat<T>(
+    target: &Target<'_>,
+    run: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let Target {
+        session,
+        client,
+        folder,
+        ..
+    } = target;
+    if target.rules.merge || !CATCH_UP.is_in(&folder.state()?) {
+        return run.await;
+    }
+    let Some(time) = server_time(session, client).await? else {
+        return run.await;
+    };
+    let offset = time - Timestamp::now().as_millisecond();
+    let record = || {
+        let now = Timestamp::now().as_millisecond() + offset;
+        folder
+            .update_state(|state| RUNNING_AT.set(state, &now))
+            .map(drop)
+    };
+    record()?;
+    tokio::select! {
+        outcome = run => outcome,
+        never = repeat(session, record) => match never {},
+    }
+}
+
+/// A failure must not end the job here: writes may be blocked.
+async fn repeat(session: &Session, record: impl Fn() -> Result<()>) -> Infallible {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if let Err(error) = record() {
+            session.warn(&format!("cannot record that the job is running: {error}"));
+        }
+    }
+}
+
+async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> {
+    let policy = session.context().policy;
+    policy
+        .run("read the server's time", || client.server_time())
+        .await
+}
+
+/// Refuses to continue a move if others have written to a target since its last run, unless the user passes `--moved`.
+pub(in crate::commands::copy) async fn check_targets_unused(
+    session: &Session,
+    group: &[Looked],
+    state: &State,
+) -> Result<()> {
+    // After the switch of an alias, the job expects such writes and keeps them.
+    let is_switched = group.iter().any(|it| it.check_not_in_use().is_err());
+    let Some(last) = RUNNING_AT
+        .of(state)?
+        .filter(|_| !is_switched && !session.is_moved)
+    else {
+        return Ok(());
+    };
+    let since = last.saturating_add(MARGIN);
+    let now = server_time(session, &first(group)?.ends.target).await?;
+    if now.is_some_and(|now| now < since) {
+        return Ok(());
+    }
+    for looked in group {
+        let count = count_written(session, looked, since).await?;
+        if count > 0 {
+            return Err(in_use(looked, state, count));
+        }
+    }
+    Ok(())
+}
+
+/// The number of objects in active tenants of the target that were created or changed after this time.
+async fn count_written(session: &Session, looked: &Looked, since: i64) -> Result<u64> {
+    let Collection::Found(found) = &looked.there else {
+        return Ok(0);
+    };
+    let (client, name, policy) = (
+        &looked.ends.target,
+        &looked.request.name,
+        session.context().policy,
+    );
+    let tenants = match found.has_tenants()? {
+        true => active(&policy.run("list tenants", || client.tenants(name)).await?),
+        false => vec![Tenant::NONE],
+    };
+    let plan = ReadPlan::choose(client, found, Wanted::Keys)?;
+    let source = CollectionSource::new(client.clone(), name.clone(), tenants, plan);
+    let (mut keys, mut count) = (InOrder::of(&policy, &source, vec![Bounds::ALL_KEYS]), 0);
+    while let Some((_, times)) = keys.next().await? {
+        count += u64::from(times.updated > since);
+    }
+    Ok(count)
+}
+
+fn in_use(looked: &Looked, state: &State, count: u64) -> Error {
+    let (name, job, objects) = (&looked.request.name, &state.job, counted(count, "object"));
+    let message = format!(
+        "others have written {objects} to `{name}` since job {job} was interrupted, and the job may undo that"
+    );
+    Error::new(Kind::Mismatch, message)
+        .with_kept(format!("`{name}` was not changed"))
+        .with_hint(format!("run `elysiactl jobs cancel {job}` to keep their changes, or pass --moved to continue anyway"))
+}

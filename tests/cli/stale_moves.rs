@@ -1,0 +1,53 @@
+//! A move that is continued or repeated later, when others have changed its alias, its target or its source.
+
+use std::time::Duration;
+
+use support::program::{Moment, World};
+
+const SHARDS: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
+const COPY: &str = "col copy Article Copy --batch-size 10 --workers 1 --resume";
+
+#[test]
+fn an_alias_that_another_move_has_switched_is_not_taken_back() {
+    for flag in ["--block-writes", "--catch-up"] {
+        let world = World::with(30);
+        let store = world.store().clone();
+        store.fill("Third", 5, 4, 1);
+        store.add_alias("Current", "Article");
+        world.at_request(2, BATCH, move || store.add_alias("Current", "Third"));
+        world
+            .run(&format!("{COPY} {flag} --switch-alias Current"))
+            .with(8);
+        assert!(world.store().read_only_shards("Article").is_empty());
+        let (job, writes) = (world.unfinished().unwrap(), world.writes());
+        let ended = world.run(&format!("jobs resume {job}")).with(8);
+        assert!(ended.stderr.contains("now leads to `Third`"), "{ended:#?}");
+        assert_eq!(world.writes(), writes);
+        world.run(&format!("jobs cancel {job}")).with(0);
+        assert_eq!(world.store().aliases()["Current"], "Third");
+    }
+}
+
+#[test]
+fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
+    let world = World::with(30);
+    let words = format!("{COPY} --block-writes");
+    // A long pause alone does not stop the second run.
+    for (number, kind) in [(2, BATCH), (1, SHARDS)] {
+        let ended = world.run_killed(&words, number, kind, Moment::After);
+        assert!(ended.signal.is_some(), "{ended:#?}");
+        world.store().advance_clock(Duration::from_hours(1));
+    }
+    world.store().fill("Copy", 3, 4, 9);
+    for _ in 0..2 {
+        let ended = world.run(&words).with(8);
+        assert!(
+            ended.stderr.contains("others have written 3 objects"),
+            "{ended:#?}"
+        );
+        assert_eq!(world.store().count("Copy"), 33);
+    }
+    world.run(&format!("{words} --moved")).with(0);
+    world.assert_equal("Article", "Copy");
+}
