@@ -231,6 +231,13 @@ fn prune_job(
     if !job.is_done || listed.is_running || age.unsigned_abs() < older_than {
         return Ok(false);
     }
+    let id = &listed.id;
+    if let Some(block) = state.obligations_of(id)?.iter().find(|it| it.may_stay()) {
+        return Err(Error::new(
+            Kind::Mismatch,
+            format!("{block}; `elysiactl jobs cancel {id}` allows them again"),
+        ));
+    }
     if !is_dry_run {
         forget(state, &listed.id)?;
     }

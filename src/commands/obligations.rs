@@ -95,15 +95,26 @@ pub(super) async fn release_blocks(
     folder: &JobFolder,
     client: &Client,
 ) -> Result<()> {
-    let policy = session.first_contact();
-    for owed in owed_at(folder, client)? {
+    let mut owed = owed_at(folder, client)?;
+    owed.retain(|owed| !owed.may_stay());
+    release(session, folder, client, &owed).await
+}
+
+/// Releases the blocks among these changes. All are released before that is recorded, because the disk may be full.
+async fn release(
+    session: &Session,
+    folder: &JobFolder,
+    client: &Client,
+    changes: &[Obligation],
+) -> Result<()> {
+    let (policy, mut released) = (session.first_contact(), Vec::new());
+    for owed in changes {
         let Obligation::BlockedWrites {
             url,
             collection,
             shards,
-            stays: false,
             ..
-        } = &owed
+        } = owed
         else {
             continue;
         };
@@ -112,11 +123,15 @@ pub(super) async fn release_blocks(
         if url != client.address() || !policy.run("check the shards", look).await? {
             continue;
         }
-        drain::wait(session, folder).await?;
-        let undone = policy.run("allow writes", || undo(client, &owed)).await?;
-        if let Some(note) = undone {
-            discharge(session, folder, &owed, &note)?;
+        if released.is_empty() {
+            drain::wait(session, folder).await?;
         }
+        let undone = policy.run("allow writes", || undo(client, owed)).await?;
+        released.extend(undone.map(|note| (owed, note)));
+    }
+    for (owed, note) in released {
+        discharge(session, folder, owed, &note)
+            .map_err(|error| error.within("writes are allowed again, but that is not recorded"))?;
     }
     Ok(())
 }
@@ -237,8 +252,8 @@ pub(super) async fn put_back_except(
     client: &Client,
     except: &[&CollectionName],
 ) -> Result<()> {
+    release(session, folder, client, &owed_at(folder, client)?).await?;
     blocked_writes::must_end(folder)?;
-    release_blocks(session, folder, client).await?;
     let changed = changed_collections(&owed_at(folder, client)?)?;
     let (at_end, mut outcome) = (state_at(state, client)?, Ok(()));
     for name in changed.iter().filter(|name| !except.contains(name)) {

@@ -51,3 +51,44 @@ fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
     world.run(&format!("{words} --moved")).with(0);
     world.assert_equal("Article", "Copy");
 }
+
+#[test]
+fn a_job_that_has_left_its_source_blocked_is_kept_and_succeeds_again_only_while_the_block_lasts() {
+    let world = World::with(10);
+    let words = format!("{COPY} --block-writes --leave-blocked");
+    world.run(&words).with(0);
+    world.run("jobs prune --older-than 0s").with(8);
+    world.run(&words).with(0);
+    let other = world
+        .run("col backup Article --block-writes --state-dir other")
+        .with(0);
+    assert!(
+        other.stderr.contains("already has read-only shards"),
+        "{other:#?}"
+    );
+    world
+        .run(&format!("jobs cancel {}", world.jobs()[0].job))
+        .with(0);
+    world.run(&words).with(8);
+    world.run("jobs prune --older-than 0s").with(0);
+}
+
+#[test]
+fn cancel_allows_writes_to_every_source_even_if_it_cannot_record_that() {
+    let world = World::with(10);
+    world.store().fill("Author", 10, 4, 1);
+    world
+        .run("col copy Article Author --to : --name-suffix Next --block-writes --leave-blocked")
+        .with(0);
+    let job = world.jobs()[0].job.to_string();
+    let folder = world.state_dir().join("jobs").join(&job);
+    std::fs::create_dir(folder.join("obligations.json.tmp")).unwrap();
+    let ended = world.run(&format!("jobs cancel {job}")).with(1);
+    assert!(
+        ended.stderr.contains("writes are allowed again"),
+        "{ended:#?}"
+    );
+    for name in ["Article", "Author"] {
+        assert!(world.store().read_only_shards(name).is_empty(), "{name}");
+    }
+}

@@ -77,7 +77,7 @@ impl Backup<'_> {
         }
     }
 
-    fn write_block(&self) -> WriteBlock<'_> {
+    pub(super) fn write_block(&self) -> WriteBlock<'_> {
         WriteBlock {
             session: self.session,
             client: &self.client,

@@ -40,6 +40,11 @@ impl Verb for Backup<'_> {
     async fn run(&self, stage: Stage, job: &Job, mut facts: BackupFacts) -> Result<BackupFacts> {
         match stage {
             Stage::Create => {
+                if self.request.block_writes.is_some() {
+                    self.write_block()
+                        .warn_of_other_block(&self.session.context().policy)
+                        .await?;
+                }
                 self.block_writes().await?;
                 let mut created = self.create_archive()?;
                 if self.request.block_writes.is_some() {

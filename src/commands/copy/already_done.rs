@@ -35,6 +35,9 @@ pub(super) async fn answer_again(
         if request.switch_alias.is_some() && looked.aliased.as_ref() != Some(&request.name) {
             return Err(changed(looked, &state, "the alias does not lead to it"));
         }
+        if request.block_writes.is_some_and(|block| block.stays) {
+            check_still_blocked(session, looked, &state).await?;
+        }
         differing += count_differences(session, looked, &state).await?;
         if differing > state.tally.rejected {
             let what = format!("they differ in {}", counted(differing, "object"));
@@ -50,6 +53,20 @@ pub(super) async fn answer_again(
         tally: state.tally,
         ..Outcome::default()
     }))
+}
+
+/// With `--leave-blocked`, success means that the source refuses writes. A restart of its server ends that.
+async fn check_still_blocked(session: &Session, looked: &Looked, state: &State) -> Result<()> {
+    let look = || looked.ends.source.shard_states(&looked.request.collection);
+    let shards = session
+        .context()
+        .policy
+        .run("check the shards", look)
+        .await?;
+    match shards.iter().any(|shard| shard.status.accepts_writes()) {
+true => Err(changed(looked, state, "the source accepts writes again").with_hint("if applications do not use the target yet, pass --merge to copy the changes and block the source again")),
+false => Ok(()),
+}
 }
 
 /// The number of objects that differ. Refuses a target that is not as the job left it.

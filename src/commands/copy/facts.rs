@@ -156,6 +156,9 @@ pub(super) struct CutOver {
     pub is_switched: Option<bool>,
     /// How long the source refused writes, in milliseconds.
     pub blocked_ms: u64,
+    /// How much longer it refuses them if an alias is switched, in milliseconds.
+    #[serde(default)]
+    pub drain_ms: u64,
     /// Before writes were blocked, by the clock of the source, in Unix milliseconds.
     pub source_time: i64,
     /// The same moment by the clock of the target.

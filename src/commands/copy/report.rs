@@ -123,6 +123,10 @@ impl Member<'_> {
             let time = humantime::format_duration(Duration::from_millis(done.blocked_ms));
             let name = &self.request.collection;
             notes.push(format!("writes to `{name}` were refused for {time}"));
+            if done.is_switched == Some(true) && done.drain_ms > 0 {
+                let time = humantime::format_duration(Duration::from_millis(done.drain_ms));
+                notes.push(format!("writes that name `{name}` instead of the alias had to wait {time} longer (--drain)"));
+            }
         }
         if folder.obligations()?.iter().any(Obligation::may_stay) {
             notes.push(format!(
@@ -132,10 +136,13 @@ impl Member<'_> {
             ));
         }
         if facts.is_switched() == Some(false) {
-            notes.push(
-                "the alias was not changed, because the copy is incomplete; stop the writes to the source and copy again with --merge"
-                    .to_owned(),
-            );
+            let remedy = match facts.changes()?.removed {
+                0 => "stop the writes to the source and copy again with --merge",
+                _ => "a merge deletes nothing, so copy to a new collection with --block-writes",
+            };
+            notes.push(format!(
+                "the alias was not changed, because the copy is incomplete; {remedy}"
+            ));
             return Ok(Verdict::Incomplete);
         }
         let is_late = CATCH_UP.is_in(&folder.state()?) && facts.caught_up().is_none()

@@ -61,6 +61,18 @@ impl WriteBlock<'_> {
         )))
     }
 
+    /// Warns if somebody else has blocked shards, such as a killed job with another state directory.
+    pub async fn warn_of_other_block(&self, policy: &Policy) -> Result<()> {
+        let name = self.name;
+        let shards = policy
+            .run("check the shards", || self.client.shard_states(name))
+            .await?;
+        if shards.iter().any(|it| it.status == ShardStatus::ReadOnly) && !self.is_recorded()? {
+            self.session.warn(&format!("`{name}` already has read-only shards, and this job will not allow writes to them; another job may have blocked them"));
+        }
+        Ok(())
+    }
+
     /// The shards that accept writes.
     pub async fn ready(&self) -> Result<Vec<String>> {
         let shards = self.client.shard_states(self.name).await?.into_iter();

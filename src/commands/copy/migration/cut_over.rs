@@ -137,6 +137,10 @@ async fn copy_last_changes(
     }
     let mut drain_time = Duration::ZERO;
     for member in &members {
+        member
+            .write_block()
+            .warn_of_other_block(&member.session.context().policy)
+            .await?;
         member.prepare_for_applications().await?;
         drain_time = drain_time.max(member.drain_time().await?);
     }
@@ -152,6 +156,7 @@ async fn copy_last_changes(
             changes: passes.left,
             is_switched: None,
             blocked_ms: millis(began.elapsed()),
+            drain_ms: millis(drain_time),
             source_time,
             target_time,
         });

@@ -53,6 +53,12 @@ pub(super) fn describe(plan: &mut Plan, looked: &Looked) {
             time,
             &format!("at most {limit}, at the end of the copy"),
         );
+        if let Some(drain) = block.drain.map(humantime::format_duration) {
+            plan.field(
+                "drain",
+                format!("the source stays blocked for {drain} after the alias is switched"),
+            );
+        }
     }
 }
 
