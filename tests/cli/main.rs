@@ -18,6 +18,7 @@ mod foreign;
 mod group_copies;
 mod groups;
 mod migrations;
+mod mistakes;
 mod monitoring;
 mod object_stores;
 mod output;

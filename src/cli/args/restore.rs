@@ -1,5 +1,6 @@
 //! `col restore` and `col verify`.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use super::subset::SubsetArgs;
 use super::values;
 use crate::error::{Error, Kind, Result};
 use crate::job::ConflictPolicy;
+use crate::model::CollectionName;
 use crate::storage::Destination;
 
 /// What to do with an existing object that differs from the archived one.
@@ -40,7 +42,7 @@ impl From<OnConflict> for ConflictPolicy {
 }
 
 /// The job whose rejects are sent again has these settings.
-const NOT_WITH_RETRIES: [&str; 25] = [
+const NOT_WITH_RETRIES: [&str; 28] = [
     "files",
     "names",
     "name_suffix",
@@ -54,6 +56,9 @@ const NOT_WITH_RETRIES: [&str; 25] = [
     "replication_factor",
     "shards",
     "tenants",
+    "filter",
+    "ids",
+    "properties",
     "skip_vectors",
     "revectorize",
     "skip_references",
@@ -219,6 +224,15 @@ impl RestoreArgs {
             )
             .with_kept("nothing was changed")
             .with_hint("run the command without --verify"));
+        }
+        let mut seen = BTreeSet::new();
+        for old in self.renames().into_iter().filter_map(|(old, _)| old) {
+            if !seen.insert(CollectionName::parse(&old)?) {
+                return Err(Error::new(
+                    Kind::Usage,
+                    format!("--name renames `{old}` twice"),
+                ));
+            }
         }
         let is_single = self.files.len() == 1;
         if self.renames().iter().any(|(old, _)| old.is_none())

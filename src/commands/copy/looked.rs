@@ -13,7 +13,7 @@ use crate::commands::session::Session;
 use crate::commands::source::Seen;
 use crate::commands::target::{
     BadReference, Existing, Wanted, Words, bad_reference, check_lacks, check_modules, has_aliases,
-    to_server,
+    to_server, warn_of_erased,
 };
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames, Tenant};
@@ -165,6 +165,19 @@ impl Looked {
         }
     }
 
+    fn warn_of_partial_move(&self, session: &Session) {
+        let CopyRequest {
+            subset,
+            collection,
+            switch_alias,
+            ..
+        } = &self.request;
+        let is_part = subset.selects_objects() || self.seen.chosen.len() < self.seen.tenants.len();
+        if let Some(alias) = switch_alias.as_ref().filter(|_| is_part) {
+            session.warn(&format!("only a part of `{collection}` is selected; applications that use `{alias}` will not see the rest"));
+        }
+    }
+
     /// References stay within their tenant, so the server refuses them if the other collection lacks it.
     fn check_skipped_tenants(&self, group: &[Looked]) -> Result<()> {
         let references = self.fitted.definition.references()?;
@@ -193,6 +206,8 @@ impl Looked {
         let server = (&**target, self.ends.version.as_str());
         let wishes = (request.rules(), !request.skip_vectors);
         check_lacks(session, server, &self.fitted, wishes)?;
+        warn_of_erased(session, &self.there, wishes)?;
+        self.warn_of_partial_move(session);
         if !matches!(self.there, Collection::Found(_)) {
             check_modules(session, target, definition, Words::COPY).await?;
         }

@@ -59,7 +59,7 @@ pub(super) async fn answer_again(
     };
     for (request, looked) in requests.iter().zip(group) {
         let is_wanted = request.verify && request.moves_objects(&looked.archive);
-        if is_wanted && !session.is_dry_run && !stage::WANTED.is_in(&state) {
+        if is_wanted && !session.is_dry_run {
             verify_now(session, request, looked, &state, &mut outcome).await?;
         }
     }
@@ -86,7 +86,8 @@ fn changed_since(name: &CollectionName, state: &State, why: &str) -> Error {
     .with_hint(match state.spec.identity.merge { true => "to merge again, run the command without --resume", false => "restore under another name, or pass --merge to restore into it; if it is deleted, pass --restart" })
 }
 
-/// Makes the comparison that the finished job was not asked for, and adds its result to the job's.
+/// Compares the objects, which may have changed although their number has not. If the job was not verified yet, records
+/// the result as its own.
 async fn verify_now(
     session: &Session,
     request: &RestoreRequest,
@@ -118,6 +119,9 @@ async fn verify_now(
     let sentences = found.sentences();
     sentences.iter().for_each(|sentence| session.warn(sentence));
     outcome.notes.extend(sentences);
+    if stage::WANTED.is_in(state) {
+        return Ok(());
+    }
     add_to_report(&folder, "verification", found.report())?;
     add_to_report(&folder, "exit_code", outcome.exit_code.into())?;
     folder.update_state(|state| {

@@ -61,6 +61,21 @@ impl Group {
     }
 }
 
+/// Refuses `--tenant` if it would select everything. A group may include collections without tenants that the others refer
+/// to.
+pub(super) fn check_has_tenants(group: &[Looked]) -> Result<()> {
+    for looked in group {
+        if looked.wanted.definition.has_tenants()? {
+            return Ok(());
+        }
+    }
+    let name = &Looked::first(group)?.name;
+    Err(Error::new(
+        Kind::Usage,
+        format!("collection `{name}` has no tenants; --tenant does not apply"),
+    ))
+}
+
 /// Refuses references to missing collections. The server accepts neither such objects nor a definition with such a
 /// property.
 pub(super) async fn check_references(session: &Session, group: &[Looked]) -> Result<()> {

@@ -29,6 +29,7 @@ use super::subset::Subset;
 pub use super::target::Reshape;
 use super::target::{
     Existing, Rules, Target, Wanted, Words, check_lacks, check_modules, subject_of, to_server,
+    warn_of_erased,
 };
 use crate::archive::{Archive, Contents, Reading, Selection, TenantEntry};
 use crate::commands::backups::reading::ArchivesInUse;
@@ -188,6 +189,9 @@ impl Looked {
                 there,
             });
         }
+        if !first.tenants.is_empty() {
+            group::check_has_tenants(&all)?;
+        }
         Ok(all)
     }
 
@@ -212,6 +216,7 @@ impl Looked {
     async fn check_server(&self, session: &Session, request: &RestoreRequest) -> Result<()> {
         let wishes = (request.rules(&self.archive), !request.skip_vectors);
         check_lacks(session, (&self.client, &self.version), &self.fitted, wishes)?;
+        warn_of_erased(session, &self.there, wishes)?;
         if !matches!(self.there, Collection::Found(_)) {
             check_modules(
                 session,

@@ -3,8 +3,11 @@
 use crate::commands::session::Session;
 use crate::commands::target::Rules;
 use crate::error::{Error, Kind, Result};
+use crate::job::ConflictPolicy;
 use crate::model::{DataType, Definition, PropertyType};
-use crate::weaviate::{Client, Fitted, Loss, fit_to, version_numbers, without_default_vectorizer};
+use crate::weaviate::{
+    Client, Collection, Fitted, Loss, fit_to, version_numbers, without_default_vectorizer,
+};
 
 /// Adapts the definition to a server of this version.
 pub(in crate::commands) fn to_server(wanted: &Definition, version: &str) -> Result<Fitted> {
@@ -68,4 +71,27 @@ pub(in crate::commands) fn lost_blobs(definition: &Definition) -> Result<Option<
 
 fn has_blob_hash(property: &PropertyType) -> bool {
     property.data_type == DataType::BlobHash || property.nested.iter().any(has_blob_hash)
+}
+
+/// Warns if a merge replaces objects by ones without vectors or references.
+pub(in crate::commands) fn warn_of_erased(
+    session: &Session,
+    there: &Collection,
+    (rules, with_vectors): (Rules, bool),
+) -> Result<()> {
+    let replaces = matches!(
+        rules.on_conflict,
+        ConflictPolicy::Overwrite | ConflictPolicy::Newer
+    );
+    let (Collection::Found(found), true) = (there, rules.merge && replaces) else {
+        return Ok(());
+    };
+    let name = found.name()?;
+    let loses_references = rules.skip_references && !found.references()?.is_empty();
+    for (is_lost, what) in [(!with_vectors, "vectors"), (loses_references, "references")] {
+        if is_lost {
+            session.warn(&format!("objects of `{name}` that are overwritten lose their {what}, because of --skip-{what}; --on-conflict skip keeps them"));
+        }
+    }
+    Ok(())
 }

@@ -27,7 +27,7 @@ use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
-pub(super) use compatibility::{check_lacks, lacking, lost_blobs, to_server};
+pub(super) use compatibility::{check_lacks, lacking, lost_blobs, to_server, warn_of_erased};
 pub(super) use conflicts::{
     ConflictSink, ExistingObjects, FoundConflicts, conflicts_by, fate_of_conflicts,
     refuse_conflict, refuse_conflicts,
