@@ -211,7 +211,7 @@ const ROWS: &[Row] = &[
 ];
 
 /// The inputs, if they lie beside the checkout.
-fn inputs() -> Option<PathBuf> {
+pub fn inputs() -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/inputs");
     let is_there = folder.exists();
     assert!(

@@ -1,6 +1,15 @@
 //! Mistakes of an operator with flags, files and settings. None ends with 0 and a result that was not meant.
 
+use crate::foreign::inputs;
 use support::program::World;
+
+const SCHEMA: &str = r#"{"class":"Note","properties":[{"name":"t","dataType":["text"]}]}"#;
+
+/// Writes a file in which `ID1`, `ID2` and so on stand for ids.
+fn write(world: &World, name: &str, text: &str) {
+    let text = text.replace("ID", "00000000-0000-4000-8000-00000000000");
+    std::fs::write(world.path().join(name), text).unwrap();
+}
 
 fn backup(world: &World, flags: &str) -> String {
     let ended = world
@@ -61,4 +70,52 @@ fn a_dry_run_warns_of_what_applications_would_lose() {
         let ended = world.run(&format!("col {words} --dry-run")).with(0);
         assert!(ended.stderr.contains(says), "{ended:#?}");
     }
+}
+
+#[test]
+fn a_wrong_vector_rejects_its_object_and_a_wrong_structure_refuses_the_file() {
+    for (text, code, objects) in [
+        ("id,t\nID1,\"a\nID2,b\n", 13, 0),
+        ("id,vector\nID1,[1. 2.]\nID2,[1]\n", 3, 1),
+        (
+            r#"[{"id":"ID1","vector":[1e50]},{"id":"ID2","vector":[null]},{"id":"ID3","vector":[1e3]}]"#,
+            3,
+            1,
+        ),
+        (
+            r#"{"result":{"rows":[{"id":"ID1","properties":{"t":"a"}}]}}"#,
+            14,
+            0,
+        ),
+        (
+            r#"[{"id":"ID1","properties":{"t":"a","undeclared":null}}]"#,
+            0,
+            1,
+        ),
+    ] {
+        let world = World::with(1);
+        write(&world, "schema", SCHEMA);
+        write(&world, "file", text);
+        world.run("col restore file --schema schema").with(code);
+        assert_eq!(world.store().count("Note"), objects, "{text}");
+        assert_eq!(world.writes().is_empty(), objects == 0, "{text}");
+    }
+}
+
+#[test]
+fn the_collections_of_an_export_are_renamed_with_their_references() {
+    let Some(inputs) = inputs() else { return };
+    let export = inputs.join("../server/export-1.40").display().to_string();
+    let words = format!("col restore {export}/nightly --schema {export}/definitions.json");
+    let world = World::with(1);
+    let ended = world.run(&format!("{words} --name One")).with(2);
+    assert!(ended.stderr.contains("nightly/Ex"), "{ended:#?}");
+    world
+        .run(&format!("{words} --name ExBook=Book --verify"))
+        .with(0);
+    world
+        .run(&format!("{words} --name-suffix 2 --verify"))
+        .with(0);
+    let book = world.store().definition("ExBook2").unwrap().to_string();
+    assert!(book.contains("ExAuthor2"), "{book}");
 }

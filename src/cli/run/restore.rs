@@ -13,8 +13,9 @@ use super::{Done, Run, jobs};
 use crate::archive::{Archive, Reading};
 use crate::commands::{self, Outcome, Reshape, RestoreRequest, Session};
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::model::{CollectionName, Definition};
+use crate::model::{CollectionName, Definition, Renames};
 use crate::storage::{hurried, read_small};
+use crate::weaviate::with_names;
 
 /// Restores archives, or the one on standard input.
 pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
@@ -52,6 +53,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     for file in &args.files {
         files.extend(Archive::all_at(Path::new(file), &hurried())?);
     }
+    check_one_name(args, &files)?;
     for file in &files {
         let file = &file.display().to_string();
         match request(&session, args, file, &connected) {
@@ -77,6 +79,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     if requests.len() == files.len() {
         check_old_names(args, &archived)?;
+        rename_in_schemas(&archived, &mut requests)?;
     } else if !requests.is_empty() {
         // Those that refer to a collection whose archive cannot be read.
         let waiting = commands::without_targets(&session, &requests).await?;
@@ -173,6 +176,37 @@ fn request(
         retry: None,
     };
     Ok((archived, request))
+}
+
+/// Refuses `--name NEW` for an export of the server with several collections.
+fn check_one_name(args: &RestoreArgs, files: &[PathBuf]) -> Result<()> {
+    match files {
+        [first, _, ..] if args.renames().iter().any(|(old, _)| old.is_none()) => Err(Error::new(
+            Kind::Usage,
+            "one new name cannot be given to several collections",
+        )
+        .with_hint(format!(
+            "name one collection of the export, such as `{}`",
+            first.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Lets the definitions of `--schema` refer to the new names of the group.
+fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreRequest]) -> Result<()> {
+    if requests.len() == 1 || requests.iter().all(|it| it.reshape.schema.is_none()) {
+        return Ok(());
+    }
+    let pairs = archived.iter().zip(&*requests);
+    let renames = Renames::of(pairs.filter_map(|(old, it)| Some((old.clone(), it.name.clone()?))))?;
+    for schema in requests
+        .iter_mut()
+        .filter_map(|it| it.reshape.schema.as_mut())
+    {
+        *schema = with_names(schema, &renames)?;
+    }
+    Ok(())
 }
 
 /// Refuses `--name OLD=NEW` without an archive of `OLD`: the collection that is meant would keep its name.

@@ -128,6 +128,8 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
         match &list.path[..] {
             [] => {}
             [name] if LISTS.contains(&name.as_str()) => {}
+            // A list such as `result.rows` is not named after a collection.
+            [.., parent, name] if LISTS.contains(&name.as_str()) && parent != "collections" => {}
             [.., name] => {
                 named.extend(CollectionName::parse(name));
                 continue;

@@ -11,7 +11,7 @@ use super::dates;
 use super::values::{
     Line, Member, beginning, has_stored_names, is_client_metadata, is_map_of_vectors,
     is_quoted_list, is_uuid, is_vector_column, key_alone, members_of, named, number, plain_text,
-    replace_bare_numbers, typed_cell,
+    replace_bare_numbers, typed_cell, vector_refusal,
 };
 use crate::error::{Error, Kind, Result};
 use crate::model::{DataType, Definition, ObjectId, PropertyType, stored_name};
@@ -148,9 +148,14 @@ impl Converter {
             && has("id")
             && members.iter().all(|(name, value)| match &**name {
                 "id" => is_uuid(value),
-                "vector" => !is_map_of_vectors(value) && !is_quoted_list(value),
+                "vector" => {
+                    !is_map_of_vectors(value)
+                        && !is_quoted_list(value)
+                        && vector_refusal(value).is_none()
+                }
                 "properties" => *value == "null" || has_stored_names(value),
-                "vectors" => matches!(value.as_bytes().first(), Some(b'{' | b'n')),
+                "vectors" => named(value)
+                    .is_ok_and(|all| all.iter().all(|(_, it)| vector_refusal(it).is_none())),
                 "class" | "tenant" => matches!(value.as_bytes().first(), Some(b'"' | b'n')),
                 "creationTimeUnix" | "lastUpdateTimeUnix" => value.parse::<i64>().is_ok(),
                 "vectorWeights" | "additional" => matches!(*value, "null" | "{}"),
@@ -182,10 +187,12 @@ impl Converter {
             (None, Some(tenant)) => line.text("tenant", tenant),
             (tenant, _) => line.raw("tenant", tenant),
         }
-        let refusal = id_refusal.or(properties_refusal);
+        let refusal = match id_refusal.or(properties_refusal) {
+            None => self.add_vectors(&parts, &mut line)?,
+            refusal => refusal,
+        };
         if refusal.is_none() {
             line.raw("properties", Some(&properties));
-            self.vectors(&parts, &mut line)?;
             line.raw("creationTimeUnix", parts.created.and_then(number));
             line.raw("lastUpdateTimeUnix", parts.updated.and_then(number));
         }
@@ -294,13 +301,23 @@ impl Converter {
         typed_cell(&plain_text(cell), property)
     }
 
-    fn vectors(&self, parts: &Parts<'_>, line: &mut Line) -> Result<()> {
+    /// Adds all vectors, or none and returns why one of them is invalid.
+    fn add_vectors(&self, parts: &Parts<'_>, line: &mut Line) -> Result<Option<String>> {
         let mut vectors: Vec<Member<'_>> = parts.vectors.clone();
         let mut unnamed: Option<Cow<'_, str>> = None;
         match parts.vector {
             None | Some("null") => {}
             Some(vector) if is_map_of_vectors(vector) => vectors.extend(named(vector)?),
-            Some(vector) if is_quoted_list(vector) => unnamed = Some(plain_text(vector).into()),
+            Some(vector) if is_quoted_list(vector) => {
+                let text = plain_text(vector);
+                if serde_json::from_str::<serde::de::IgnoredAny>(&text).is_err() {
+                    return Ok(Some(format!(
+                        "its vector `{}` is not a list in JSON",
+                        beginning(&text)
+                    )));
+                }
+                unnamed = Some(text.into());
+            }
             Some(vector) => unnamed = Some(vector.into()),
         }
         // Clients call the vector without a name `default`.
@@ -317,6 +334,13 @@ impl Converter {
             }
             unnamed = unnamed.or(Some(vector.into()));
         }
+        let mut all = unnamed
+            .as_deref()
+            .into_iter()
+            .chain(vectors.iter().map(|(_, it)| *it));
+        if let Some(refusal) = all.find_map(vector_refusal) {
+            return Ok(Some(refusal));
+        }
         line.raw("vector", unnamed.as_deref());
         if !vectors.is_empty() {
             let mut all = Line::default();
@@ -325,7 +349,7 @@ impl Converter {
             }
             line.raw("vectors", Some(&all.close()));
         }
-        Ok(())
+        Ok(None)
     }
 }
 

@@ -100,7 +100,7 @@ impl Findings {
         match &self.first_refusal {
             Some(first) if self.refused == self.objects => {
                 Err(refusal(format!("no object can be restored; the reason for the first: {first}"))
-                    .with_hint("pass --derive-ids to derive the ids from their texts, or --id-column <NAME> to name the member with the ids"))
+                    .with_hint("if the ids are the reason, pass --derive-ids to derive the ids from their texts, or --id-column <NAME> to name the member with the ids"))
             }
             _ => Ok(()),
         }

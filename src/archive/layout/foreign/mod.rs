@@ -11,6 +11,7 @@ mod dates;
 mod export;
 mod findings;
 mod outline;
+mod quotes;
 mod reading;
 mod source;
 mod table;

@@ -4,6 +4,7 @@ use std::io::{self, BufReader, Read};
 
 use super::Reading;
 use super::export::{Export, ParquetFile};
+use super::quotes::CheckedQuotes;
 use super::table;
 use super::values::quoted;
 use crate::archive::layout::Location;
@@ -88,7 +89,14 @@ impl Source {
                 flat: true,
                 ..reading.clone()
             },
-            Sort::Parquet | Sort::Export(_) => Reading {
+            // The path has chosen the collection of an export.
+            Sort::Export(_) => Reading {
+                collections: Vec::new(),
+                id_column: None,
+                vector_column: None,
+                ..reading.clone()
+            },
+            Sort::Parquet => Reading {
                 id_column: None,
                 vector_column: None,
                 ..reading.clone()
@@ -206,7 +214,7 @@ impl Rows {
         })?);
         let mut reader = csv::ReaderBuilder::new()
             .delimiter(separator)
-            .from_reader(input);
+            .from_reader(CheckedQuotes::new(input, separator));
         let mut names = Vec::new();
         for name in reader.headers().map_err(not_csv)? {
             let name = name.trim_start_matches('\u{feff}').trim();

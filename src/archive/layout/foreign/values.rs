@@ -8,6 +8,7 @@ use serde_json::value::RawValue;
 
 use crate::error::{Error, Kind, Result};
 use crate::model::{DataType, ObjectId, PropertyType};
+use crate::pipe::decode_vector;
 
 /// What the Python client keeps beside the properties of an object.
 const CLIENT_METADATA: [&str; 8] = [
@@ -127,6 +128,19 @@ pub(super) fn is_map_of_vectors(value: &str) -> bool {
 /// A list that was written as text, as tables have it.
 pub(super) fn is_quoted_list(value: &str) -> bool {
     value.starts_with("\"[")
+}
+
+/// Why this JSON value is not a vector. Lists of small numbers are not decoded for that, because it would take too long.
+pub(super) fn vector_refusal(json: &str) -> Option<String> {
+    let bytes = json.as_bytes();
+    let is_large =
+        memchr::memchr2_iter(b'e', b'E', bytes).any(|at| bytes.get(at + 1) != Some(&b'-'));
+    let has_others = memchr::memchr3(b'"', b'n', b'{', bytes).is_some();
+    if json.starts_with('[') && !is_large && !has_others {
+        return None;
+    }
+    let error = decode_vector(json, &mut Vec::new()).err()?;
+    Some(format!("its vector is invalid: {}", error.message()))
 }
 
 /// `vector_NAME` with a list of numbers, as in tables made of objects.

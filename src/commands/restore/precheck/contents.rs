@@ -35,6 +35,8 @@ pub(in crate::commands::restore) struct Contents {
     pub strange_vectors: BTreeMap<String, Affected>,
     /// Objects with properties that the definition lacks, by property name.
     pub strange_properties: BTreeMap<String, Affected>,
+    /// Properties that the definition lacks and that are null in some object.
+    pub undeclared_nulls: BTreeSet<String>,
     /// Objects with values of the wrong type, by property name and type.
     pub unfit_values: BTreeMap<String, Affected>,
     /// Ids that occur more than once in a document of another program, by tenant.
@@ -229,6 +231,9 @@ impl Visit for Reader {
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         if json == "null" {
+            if self.property_of(name).is_none() {
+                self.found.undeclared_nulls.insert(name.to_owned());
+            }
             return Ok(());
         }
         let Some(property) = self.property_of(name) else {
@@ -236,7 +241,7 @@ impl Visit for Reader {
             strange.entry(name.to_owned()).or_default().add(&self.key);
             return Ok(());
         };
-        let strangers = undeclared(property, json);
+        let strangers = undeclared(property, json, self.is_foreign);
         if !strangers.is_empty() {
             for path in strangers {
                 let strange = &mut self.found.strange_properties;

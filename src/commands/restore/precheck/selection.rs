@@ -37,6 +37,12 @@ impl Precheck<'_> {
                 check_found(retry, contents.count)?;
             }
             check_fit(contents, self.request, there.as_ref())?;
+            // The server stores no null, but auto-schema would add the property (seen with 1.40).
+            let nulls = contents
+                .undeclared_nulls
+                .iter()
+                .filter(|name| !contents.strange_properties.contains_key(*name));
+            selection.left_out_properties.extend(nulls.cloned());
             self.choose_tenants(contents, &mut selection)?;
             selection.lengths = self.wanted_lengths(contents, there).await?;
             self.name_misfits(contents, &selection).await?;

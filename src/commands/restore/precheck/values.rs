@@ -7,14 +7,18 @@ use serde_json::Value;
 
 use crate::model::{DataType, PropertyType};
 
-/// The paths of object members that the property does not declare, also in lists of objects. Null members need no
-/// declaration.
-pub(super) fn undeclared(property: &PropertyType, json: &str) -> BTreeSet<String> {
+/// The paths of object members that the property does not declare, also in lists of objects. Auto-schema declares even a
+/// member that is null (seen with 1.40); such members count only `with_nulls`.
+pub(super) fn undeclared(
+    property: &PropertyType,
+    json: &str,
+    with_nulls: bool,
+) -> BTreeSet<String> {
     let mut paths = BTreeSet::new();
     if is_object(property)
         && let Ok(value) = serde_json::from_str(json)
     {
-        find_undeclared(property, &property.name, &value, &mut paths);
+        find_undeclared(property, &property.name, &value, with_nulls, &mut paths);
     }
     paths
 }
@@ -27,17 +31,21 @@ fn find_undeclared(
     property: &PropertyType,
     path: &str,
     value: &Value,
+    with_nulls: bool,
     paths: &mut BTreeSet<String>,
 ) {
     match value {
         Value::Array(list) => list
             .iter()
-            .for_each(|value| find_undeclared(property, path, value, paths)),
+            .for_each(|value| find_undeclared(property, path, value, with_nulls, paths)),
         Value::Object(members) if is_object(property) => {
-            for (name, value) in members.iter().filter(|(_, value)| !value.is_null()) {
+            for (name, value) in members
+                .iter()
+                .filter(|(_, value)| with_nulls || !value.is_null())
+            {
                 let path = format!("{path}.{name}");
                 match property.nested.iter().find(|member| member.name == *name) {
-                    Some(member) => find_undeclared(member, &path, value, paths),
+                    Some(member) => find_undeclared(member, &path, value, with_nulls, paths),
                     None => drop(paths.insert(path)),
                 }
             }
@@ -126,11 +134,12 @@ mod tests {
             (json!({"x": {"y": 1}}), "o.x"),
             (json!("no object"), ""),
         ] {
-            let found = undeclared(&outer, &value.to_string());
+            let found = undeclared(&outer, &value.to_string(), false);
             let found: Vec<String> = found.into_iter().collect();
             assert_eq!(found.join(" "), expected, "{value}");
         }
-        assert!(undeclared(&property("text"), "{\"a\":1}").is_empty());
+        assert!(undeclared(&property("text"), "{\"a\":1}", false).is_empty());
+        assert!(undeclared(&outer, r#"{"x":null}"#, true).contains("o.x"));
     }
 
     #[test]
