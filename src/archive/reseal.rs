@@ -53,6 +53,15 @@ async fn reseal_document(at: &Location) -> Result<Sealed> {
     let survey = Survey::of(at, &Reading::default())?;
     // All objects are written as objects of one collection.
     survey.wrong_class.refuse_any()?;
+    if !survey.unread.is_empty() {
+        let message = format!(
+            "the new file would lack objects: {}",
+            survey.unread.join("; ")
+        );
+        return Err(Error::new(Kind::Incompatible, message)
+            .with_kept("the file was not changed")
+            .with_hint("correct or remove these objects first"));
+    }
     let ending = ending(&survey.header, &survey.others)?;
     let mut header = survey.header.clone();
     if !header.options.tenants_hash.is_empty() {

@@ -119,3 +119,32 @@ fn the_collections_of_an_export_are_renamed_with_their_references() {
     let book = world.store().definition("ExBook2").unwrap().to_string();
     assert!(book.contains("ExAuthor2"), "{book}");
 }
+
+#[test]
+fn new_checksums_do_not_make_a_salvaged_archive_complete() {
+    let world = World::with(50);
+    let text = world.run("col backup Article -o -").with(0).stdout;
+    std::fs::write(world.path().join("cut"), &text.as_bytes()[..text.len() / 2]).unwrap();
+    world.run("col verify cut --salvage out").with(3);
+    let words = format!("col verify out/{}", world.archives("out")[0]);
+    world.run(&format!("{words} --reseal")).with(3);
+    world
+        .run("backups check Article --from out --max-age 1h")
+        .with(13);
+}
+
+#[test]
+fn new_checksums_never_drop_objects_from_a_file() {
+    let world = World::with(1);
+    for rest in [r#",{"id":"x"}]"#, r#"],"more":[{"id":"ID2"}]"#] {
+        write(
+            &world,
+            "file",
+            &format!(r#"{{"schema":{SCHEMA},"objects":[{{"id":"ID1"}}{rest}}}"#),
+        );
+        let read = || std::fs::read(world.path().join("file")).unwrap();
+        let before = read();
+        world.run("col verify file --reseal").with(14);
+        assert_eq!(read(), before);
+    }
+}

@@ -62,6 +62,8 @@ pub(crate) struct Survey {
     pub(crate) object_count: u64,
     /// Why it may not be whole.
     doubt: Option<String>,
+    /// The objects of the file that are not read, one sentence for each reason.
+    pub(in crate::archive) unread: Vec<String>,
     /// Objects of other collections.
     pub(in crate::archive) wrong_class: WrongClass,
     /// True if it has a mark or a seal of ours.
@@ -119,6 +121,7 @@ impl Survey {
                 findings.first_flat.as_deref().unwrap_or_default()
             ));
         }
+        let unread = doubts.iter().cloned().chain(findings.doubt()).collect();
         doubts.extend(miscount(&outline, &header, findings.objects));
         doubts.extend(findings.doubt());
         // An empty list in a document with a definition is an empty collection; an empty table may be a mistake.
@@ -133,6 +136,7 @@ impl Survey {
         doubts.extend(wrong_class.doubt());
         Ok(Survey {
             doubt: (!doubts.is_empty()).then(|| doubts.join("; ")),
+            unread,
             wrong_class,
             object_count: findings.objects,
             header,

@@ -17,11 +17,12 @@ const MAX_DEPTH: usize = 4;
 /// A file begins with an object that is no longer than this if it has one object after another.
 const LONGEST_FIRST: u64 = 16 << 20;
 /// Members that documents of ours have beside the objects.
-const OWN_MEMBERS: [&str; 7] = [
+const OWN_MEMBERS: [&str; 8] = [
     "tenants",
     "aliases",
     "notes",
     "lost",
+    "doubts",
     "definition_at_end",
     "other_tenants",
     "integrity",
