@@ -68,3 +68,24 @@ fn a_certificate_of_ones_own_is_trusted_with_aws_ca_bundle() {
     let ended = with("names.key").with(2);
     assert!(ended.stderr.contains("no certificates"), "{ended:#?}");
 }
+
+#[test]
+fn a_setting_that_cannot_be_sent_is_refused_by_its_name() {
+    let world = World::with(1);
+    let endpoint = format!("http://{}", dead());
+    for (name, value) in [
+        ("AWS_ENDPOINT_URL", "localhost:1"),
+        ("AWS_ENDPOINT_URL", "http://localhost:1 "),
+        ("AWS_ENDPOINT_URL", "http://localhost:99999"),
+        ("AWS_ENDPOINT_URL", "http://me:s3cret@localhost:1"),
+        ("AWS_ACCESS_KEY_ID", "key\n"),
+        ("AWS_SESSION_TOKEN", "s3cret\r"),
+        ("AWS_REGION", "eu west"),
+    ] {
+        let ended = back_up(&world, &[("AWS_ENDPOINT_URL", &endpoint), (name, value)]).with(2);
+        assert!(
+            ended.stderr.contains(name) && !ended.stderr.contains("s3cret"),
+            "{ended:#?}"
+        );
+    }
+}

@@ -16,6 +16,7 @@ use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 use super::meaning;
 use super::profile::Profile;
 use super::service::Service;
+use super::settings;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::read_small;
 
@@ -45,13 +46,13 @@ impl Address {
         let store: object_store::Result<Arc<dyn ObjectStore>> = match self.service {
             Service::S3 => self.amazon()?.build().map(|store| Arc::new(store) as _),
             Service::Google => GoogleCloudStorageBuilder::from_env()
-                .with_client_options(client_options("GOOGLE_"))
+                .with_client_options(client_options("GOOGLE_")?)
                 .with_bucket_name(&self.bucket)
                 .with_retry(once())
                 .build()
                 .map(|store| Arc::new(store) as _),
             Service::Azure => MicrosoftAzureBuilder::from_env()
-                .with_client_options(client_options("AZURE_"))
+                .with_client_options(client_options("AZURE_")?)
                 .with_container_name(&self.bucket)
                 .with_retry(once())
                 .build()
@@ -63,11 +64,16 @@ impl Address {
     /// Environment variables win over the profile, as in the AWS tools.
     fn amazon(&self) -> Result<AmazonS3Builder> {
         let profile = Profile::of_environment()?;
+        for setting in ["endpoint_url", "region"] {
+            if let Some(value) = profile.get(setting) {
+                settings::check(setting, value).map_err(|error| error.within("the AWS profile"))?;
+            }
+        }
         let or_profile = |variables: &[&str], setting: &str| {
             let set = variables.iter().find_map(|name| std::env::var(name).ok());
             set.or_else(|| profile.get(setting).map(str::to_owned))
         };
-        let mut options = client_options("AWS_");
+        let mut options = client_options("AWS_")?;
         if let Some(path) = or_profile(&["AWS_CA_BUNDLE"], "ca_bundle") {
             for certificate in certificates(Path::new(&path))? {
                 options = options.with_root_certificate(certificate);
@@ -109,19 +115,21 @@ impl Address {
 
 /// The options that the variables with this beginning set. Without one a request may take long, as a part may be large, and
 /// ends when nothing arrives.
-fn client_options(beginning: &str) -> ClientOptions {
+fn client_options(beginning: &str) -> Result<ClientOptions> {
+    settings::check_variables(beginning)?;
     let usual = ClientOptions::new()
         .with_connect_timeout(Duration::from_secs(10))
         .with_read_timeout(Duration::from_secs(90))
         .with_timeout(Duration::from_secs(15 * 60));
-    std::env::vars_os().fold(usual, |options, (name, value)| {
+    let options = std::env::vars_os().fold(usual, |options, (name, value)| {
         let name = name.to_str().and_then(|name| name.strip_prefix(beginning));
         let key = name.and_then(|name| name.to_ascii_lowercase().parse().ok());
         match (key, value.into_string()) {
             (Some(key), Ok(value)) => options.with_config(key, value),
             _ => options,
         }
-    })
+    });
+    Ok(options)
 }
 
 /// The certificates of a file, which are trusted beside those of the system.

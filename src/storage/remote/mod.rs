@@ -9,6 +9,7 @@ mod meaning;
 mod profile;
 mod requests;
 pub(super) mod service;
+mod settings;
 
 use std::collections::HashSet;
 use std::path::PathBuf;

@@ -1,0 +1,64 @@
+//! Refuses settings of an object store that cannot be part of a request. Its client would panic on them.
+//!
+//! No error shows a value, because it may be a secret.
+
+use crate::error::{Error, Kind, Result};
+
+/// The names of settings without the prefix of their service, by what they hold.
+const ENDPOINTS: [&str; 5] = [
+    "endpoint",
+    "endpoint_url",
+    "endpoint_url_s3",
+    "storage_endpoint",
+    "base_url",
+];
+const REGIONS: [&str; 2] = ["region", "default_region"];
+const CREDENTIALS: [&str; 7] = [
+    "access_key_id",
+    "secret_access_key",
+    "session_token",
+    "token",
+    "storage_token",
+    "bearer_token",
+    "storage_account_name",
+];
+
+/// Checks the environment variables whose names start with `prefix`.
+pub(super) fn check_variables(prefix: &str) -> Result<()> {
+    for (name, value) in std::env::vars_os() {
+        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+        if let Some(setting) = name.strip_prefix(prefix) {
+            check(&setting.to_ascii_lowercase(), &value)
+                .map_err(|error| error.within(format_args!("`{name}`")))?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks the value of a setting. Any value of an unknown setting is accepted.
+pub(super) fn check(setting: &str, value: &str) -> Result<()> {
+    let is_word = value.bytes().all(|byte| byte.is_ascii_graphic());
+    let is_name = value
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    let why = if ENDPOINTS.contains(&setting) && !(is_word && is_url(value)) {
+        "the endpoint must look like `https://host:9000`, without blanks, user name or password"
+    } else if REGIONS.contains(&setting) && !is_name {
+        "the region must look like `eu-central-1`, without blanks or line breaks"
+    } else if CREDENTIALS.contains(&setting) && value.contains(char::is_control) {
+        "the value contains a line break or another control character"
+    } else {
+        return Ok(());
+    };
+    Err(Error::new(Kind::Usage, why)
+        .with_hint("correct the setting of the object store, or remove it"))
+}
+
+fn is_url(text: &str) -> bool {
+    let is_plain = |uri: http::Uri| {
+        matches!(uri.scheme_str(), Some("http" | "https"))
+            && uri.authority().is_some_and(|it| !it.as_str().contains('@'))
+    };
+    // The client parses it both ways.
+    text.parse().is_ok_and(is_plain) && reqwest::Url::parse(text).is_ok()
+}
