@@ -148,3 +148,28 @@ fn new_checksums_never_drop_objects_from_a_file() {
         assert_eq!(read(), before);
     }
 }
+
+#[test]
+fn nothing_is_deleted_at_the_address_in_the_environment_if_the_command_names_another_server() {
+    let world = World::with(5);
+    write(
+        &world,
+        "env",
+        "WEAVIATE_URL=http://127.0.0.1:1\nWEAVIATE_API_KEY=k\n",
+    );
+    std::fs::create_dir_all(world.path().join("config/elysiactl")).unwrap();
+    write(
+        &world,
+        "config/elysiactl/config.toml",
+        "[profile.other]\nurl = \"http://127.0.0.1:1\"\n",
+    );
+    for flag in ["--env-file env", "--profile other"] {
+        let ended = world
+            .run(&format!("col clear Article --force {flag}"))
+            .with(2);
+        assert!(ended.stderr.contains("names another server"), "{ended:#?}");
+    }
+    assert!(world.writes().is_empty());
+    let shown = world.run("config show --env-file env").with(0);
+    assert!(!shown.stdout.contains("WEAVIATE_API_KEY"), "{shown:#?}");
+}

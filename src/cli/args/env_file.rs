@@ -15,6 +15,22 @@ use crate::storage::read_small_text;
 const FLAG: &str = "--env-file";
 const VARIABLE: &str = "ELYSIACTL_ENV_FILE";
 
+/// Set for the new program, to the path of the file, if its server is not the one in the environment.
+pub const OVERRIDDEN: &str = "ELYSIACTL_ENV_FILE_OVERRIDDEN";
+/// The variables with a server's address.
+pub const ADDRESSES: [&str; 3] = ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"];
+/// How the names of variables start that belong to one server.
+const OF_SERVER: [&str; 8] = [
+    "WEAVIATE_",
+    "WCD_",
+    "ELYSIACTL_URL",
+    "ELYSIACTL_GRPC_URL",
+    "ELYSIACTL_API_KEY",
+    "ELYSIACTL_TOKEN",
+    "ELYSIACTL_HEADER",
+    "ELYSIACTL_CLIENT_",
+];
+
 /// Runs the same command again with the variables of the file, if the words or the environment name one. Returns only
 /// if there is none, or with an error.
 pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
@@ -27,14 +43,19 @@ pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
         .doing(|| format!("cannot read `{shown}`"))
         .map_err(|error| error.with_kind(Kind::Usage))?;
     // The line is not shown, because it may contain a secret.
-    let variables = parse(&text).map_err(|line| {
+    let mut variables = parse(&text).map_err(|line| {
         Error::new(
             Kind::Usage,
             format!("line {line} of `{shown}` is not NAME=VALUE"),
         )
         .with_hint("write one variable a line; the value may be in quotes")
     })?;
-    let is_new = |name: &str| std::env::var_os(name).is_none();
+    if names_another_server(&variables, environment) {
+        // The environment wins, and the key in the file must not be sent there.
+        variables.retain(|(name, _)| !OF_SERVER.iter().any(|start| name.starts_with(start)));
+        variables.push((OVERRIDDEN.to_owned(), shown.to_string()));
+    }
+    let is_new = |name: &str| std::env::var_os(name).is_none_or(|value| value.is_empty());
     let mut words = words.into_iter();
     let doing = || "cannot start elysiactl again with the variables of --env-file".to_owned();
     let program = std::env::current_exe().doing(doing)?;
@@ -45,6 +66,16 @@ pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
         .envs(variables.into_iter().filter(|(name, _)| is_new(name)))
         .exec();
     Err(failed).doing(doing)
+}
+
+/// True if both have addresses, and the environment lacks one of those in the file.
+fn names_another_server(variables: &[(String, String)], environment: &Environment) -> bool {
+    let set = ADDRESSES.iter().filter_map(|name| environment.get(name));
+    let set: Vec<&str> = set.map(|url| url.trim_end_matches('/')).collect();
+    let mut named = variables
+        .iter()
+        .filter(|(name, url)| ADDRESSES.contains(&name.as_str()) && !url.is_empty());
+    !set.is_empty() && named.any(|(_, url)| !set.contains(&url.trim_end_matches('/')))
 }
 
 /// The path after the flag, and the words without both. After `--` everything is a name.

@@ -10,9 +10,6 @@ use super::request::Request;
 use super::{Origin, Sourced};
 use crate::error::Result;
 
-/// The variables with a server's address.
-pub(super) const ADDRESSES: [&str; 3] = ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"];
-
 /// The keys in the environment that may be sent to a server.
 pub struct KeyScope {
     /// True if the keys and flags in the environment may be used with the server.

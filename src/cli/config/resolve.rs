@@ -5,8 +5,8 @@ use super::profile::{self, HookSettings};
 use super::request::{Chosen, Request};
 use super::sources::Sources;
 use super::weaviate_cli::{self, Fallback};
-use super::{Origin, Settings, Sourced, places};
-use crate::cli::args::Environment;
+use super::{Origin, Purpose, Settings, Sourced, places};
+use crate::cli::args::{Environment, env_file};
 use crate::error::{Error, Kind, Result};
 
 const DEFAULT_PROFILE: &str = "default";
@@ -16,6 +16,12 @@ const DEFAULT_PROFILE: &str = "default";
 pub fn resolve(request: Request<'_>) -> Result<Settings> {
     let chosen = choose_profile(&request)?;
     let given = given_url(&request)?;
+    if let Some(url) = given
+        .as_ref()
+        .filter(|_| request.purpose == Purpose::Destroy)
+    {
+        check_is_meant(&request, url, chosen.as_ref())?;
+    }
     let fallback = match (&given, &chosen) {
         (None, None) => read_fallback(&request)?,
         (Some(url), None) if request.job.is_some_and(|job| job.uses_weaviate_cli) => {
@@ -28,6 +34,42 @@ pub fn resolve(request: Request<'_>) -> Result<Settings> {
     let settings = from.settings()?;
     settings.allow(request.purpose)?;
     Ok(settings)
+}
+
+/// Refuses to delete or overwrite data at an address from the environment if the command names a profile or a file with
+/// another address.
+fn check_is_meant(
+    request: &Request<'_>,
+    url: &Sourced<Address>,
+    chosen: Option<&Chosen>,
+) -> Result<()> {
+    let Origin::Environment(variable) = &url.origin else {
+        return Ok(());
+    };
+    let is_elsewhere = |it: &&Chosen| {
+        matches!(it.name.origin, Origin::Flag(_))
+            && it
+                .address
+                .as_ref()
+                .is_some_and(|own| !own.is_same_server(&url.value))
+    };
+    let other = match (
+        chosen.filter(is_elsewhere),
+        request.environment.get(env_file::OVERRIDDEN),
+    ) {
+        (Some(profile), _) => format!("profile `{}`", profile.name.value),
+        (None, Some(path)) => format!("`{path}`"),
+        (None, None) => return Ok(()),
+    };
+    Err(Error::new(
+        Kind::Usage,
+        format!(
+            "`{variable}` in the environment names {}, but {other} names another server",
+            url.value
+        ),
+    )
+    .with_kept("nothing was changed")
+    .with_hint(format!("unset `{variable}`, or pass --url")))
 }
 
 /// The hooks of the named profile, or of the default one. A profile that cannot be read has none: the command reports

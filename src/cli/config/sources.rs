@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use secrecy::SecretString;
 
 use super::address::Address;
-use super::key_scope::{self, KeyScope};
+use super::key_scope::KeyScope;
 use super::profile::Profile;
 use super::request::{Chosen, Request};
 use super::secrets::{Credential, Header};
 use super::weaviate_cli::Fallback;
 use super::{Origin, Settings, Sourced};
+use crate::cli::args::env_file;
 use crate::error::{Error, Kind, Result};
 
 const DEFAULT_URL: &str = "http://localhost:8080";
@@ -346,7 +347,7 @@ impl<'a> Sources<'a> {
             );
         }
         let is_set = |name: &&str| request.environment.get(name).is_some();
-        let about = key_scope::ADDRESSES.into_iter().filter(is_set);
+        let about = env_file::ADDRESSES.into_iter().filter(is_set);
         let about: Vec<String> = about.map(|name| format!("`{name}`")).collect();
         let about = match about.is_empty() {
             true => "no address in the environment".to_owned(),
@@ -369,6 +370,9 @@ impl<'a> Sources<'a> {
             warnings.push("the server's certificate is not verified; others on the network may read the key and the data".to_owned());
         }
         warnings.extend(self.unused());
+        if let Some(path) = self.request.environment.get(env_file::OVERRIDDEN) {
+            warnings.push(format!("the address and the key in `{path}` are not used, because the environment names another server"));
+        }
         // Only for a requested profile: the default one may belong to another server.
         if let Some(chosen) = &self.chosen
             && !self.trusts_profile
