@@ -288,6 +288,16 @@ impl<T> IoContext<T> for std::io::Result<T> {
     }
 }
 
+impl Error {
+    /// True if a file could not be written for lack of space.
+    pub fn is_disk_full(&self) -> bool {
+        use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+        let cause =
+            std::error::Error::source(self).and_then(|it| it.downcast_ref::<std::io::Error>());
+        cause.is_some_and(|cause| matches!(cause.kind(), StorageFull | QuotaExceeded))
+    }
+}
+
 fn from_io(cause: std::io::Error, doing: &str) -> Error {
     let (kind, hint) = match cause.kind() {
         // The job can be resumed after space was freed.

@@ -3,6 +3,9 @@
 //! A document is one file and goes at once. Of a folder only the manifest goes at first, so that nobody opens the archive
 //! any more. Its other files follow an hour later, with the next prune: until then a run that could not say that it
 //! reads the archive has a chance to end.
+//!
+//! On a full disk, neither the announcement nor the mark can be written. Known readers are respected there, too, and any
+//! other archive is deleted at once: nothing else would free the space.
 
 use std::time::Instant;
 
@@ -74,7 +77,7 @@ impl<'a> Deletion<'a> {
     fn step(&mut self) -> Result<Option<Removal>> {
         self.next = match &self.next {
             Step::Announce => {
-                self.announcement.write(self.storage, self.now)?;
+                fits(self.announcement.write(self.storage, self.now))?;
                 Step::LookForReaders
             }
             Step::LookForReaders => match reader_of(self.storage, self.archive, self.now)? {
@@ -106,13 +109,23 @@ impl<'a> Deletion<'a> {
             .with_hint("run `elysiactl backups prune` again later"));
         }
         // From here on the next prune deletes what is left.
-        Mark::at(self.now).save(storage, archive)?;
+        let is_marked = fits(Mark::at(self.now).save(storage, archive))?;
         if storage.is_folder(archive)? {
             storage.remove(&format!("{archive}/{MANIFEST}"))?;
-            return Ok(Removal::Begun);
+            if is_marked {
+                return Ok(Removal::Begun);
+            }
         }
         remove_all(storage, archive)?;
         Ok(Removal::Done)
+    }
+}
+
+/// False if the file was not written because the disk is full.
+fn fits(written: Result<()>) -> Result<bool> {
+    match written {
+        Err(error) if error.is_disk_full() => Ok(false),
+        written => written.map(|()| true),
     }
 }
 
@@ -155,7 +168,8 @@ mod tests {
     use super::super::readers::{Reading, is_announced, write};
     use super::*;
     use crate::archive::tests::memory::Memory;
-    use crate::storage::Local;
+    use crate::error::IoContext as _;
+    use crate::storage::{Call, Hooked, Local};
 
     const DAY: SignedDuration = SignedDuration::from_hours(24);
     const MINUTE: SignedDuration = SignedDuration::from_mins(1);
@@ -175,6 +189,32 @@ mod tests {
     fn names(storage: &dyn Storage) -> Vec<String> {
         let names = storage.list("").unwrap().into_iter();
         names.map(|(name, _)| name).collect()
+    }
+
+    #[test]
+    fn a_full_disk_is_freed_of_archives_that_nobody_reads() {
+        let (_folder, storage) = destination();
+        let now = Timestamp::now();
+        write(
+            &*storage,
+            ".readers/a",
+            ".readers/a/1",
+            "a restore",
+            now + DAY,
+        )
+        .unwrap();
+        let full = Hooked::new(storage, |call| match call {
+            Call::Put(key) => {
+                Err(std::io::Error::from(std::io::ErrorKind::StorageFull)).doing(|| key.clone())
+            }
+            _ => Ok(()),
+        });
+        assert_eq!(
+            remove(&full, "a", now).unwrap(),
+            Removal::Read("a restore".to_owned())
+        );
+        assert_eq!(remove(&full, "b", now).unwrap(), Removal::Done);
+        assert_eq!(names(&full), [".a.report.json", ".readers", "a"]);
     }
 
     #[test]

@@ -173,3 +173,19 @@ fn nothing_is_deleted_at_the_address_in_the_environment_if_the_command_names_ano
     let shown = world.run("config show --env-file env").with(0);
     assert!(!shown.stdout.contains("WEAVIATE_API_KEY"), "{shown:#?}");
 }
+
+#[test]
+fn backups_of_an_emptied_collection_do_not_push_out_its_last_objects() {
+    let world = World::with(5);
+    let first = backup(&world, "--verify --tag release");
+    world.run("col clear Article --force").with(0);
+    for _ in 0..2 {
+        backup(&world, "--verify --keep-last 1");
+    }
+    assert!(world.path().join(first).exists());
+    assert_eq!(world.archives("out").len(), 2);
+    let ended = world
+        .run("backups prune --from out --keep-tag relase --dry-run")
+        .with(0);
+    assert!(ended.stderr.contains("matches no archive"), "{ended:#?}");
+}

@@ -14,7 +14,7 @@ use super::super::numbers;
 use super::super::render::render_table;
 use super::archives::apart;
 use super::several::Several;
-use super::{Done, Run};
+use super::{Done, GRACE, Run};
 use crate::catalog::Policy;
 use crate::commands::{
     self, Archived, Fate, Freshness, PrunePlan, PruneRequest, PrunedArchives, Scope, Session,
@@ -23,6 +23,7 @@ use crate::commands::{
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
+use crate::journal::StateDir;
 
 /// The maximum number of archives that a question names.
 const MOST_NAMED: usize = 20;
@@ -260,7 +261,8 @@ fn fresh_cells(it: &Freshness, now: Timestamp) -> Vec<String> {
 }
 
 async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
-    let session = run.changing_session()?;
+    // The jobs are only read, and their disk may be the one that is full.
+    let session = run.plain_session(StateDir::look(&run.state_dir()?), GRACE)?;
     let request = PruneRequest {
         from: destination(&args.scope.from)?,
         scope: scope(&args.scope),

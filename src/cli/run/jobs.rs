@@ -306,7 +306,8 @@ async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
 }
 
 fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
-    let state = StateDir::open(&run.state_dir()?)?;
+    // Without the check for free space: this command frees it.
+    let state = StateDir::look(&run.state_dir()?);
     let pruned = commands::prune_jobs(&state, args.older_than, args.dry_run)?;
     let word = if args.dry_run {
         "would be deleted"

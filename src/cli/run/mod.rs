@@ -181,6 +181,9 @@ pub(super) struct Run {
 /// The lease timeout: ten times the interval of renewals.
 const SILENCE: Duration = Duration::from_mins(5);
 
+/// The time to finish after a signal, for commands without --grace.
+const GRACE: Duration = Duration::from_secs(20);
+
 /// The engine stops within --grace by itself; all other tasks are dropped this much later.
 const AFTER_GRACE: Duration = Duration::from_secs(1);
 
@@ -308,7 +311,7 @@ impl Run {
 
     /// A session for commands that change something, but have no job to resume.
     fn changing_session(&self) -> Result<Session> {
-        self.plain_session(self.state()?, Duration::from_secs(20))
+        self.plain_session(self.state()?, GRACE)
     }
 
     fn plain_session(&self, state: StateDir, grace: Duration) -> Result<Session> {

@@ -22,7 +22,7 @@ pub struct PruneRequest {
     pub from: PathBuf,
     /// The archives that are judged; all others are kept.
     pub scope: Scope,
-    /// Only the groups of the archives with these names; empty means all.
+    /// Only the groups of the archives with these names, which are kept; empty means all.
     pub groups_of: Vec<String>,
     /// What is kept of each group.
     pub policy: Policy,
@@ -94,7 +94,16 @@ pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> 
             .retain(|it| groups.contains(&it.entry.group()));
     }
     let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
-    let verdicts = judge(session, &*storage, &request.policy, listing.archives, now)?;
+    for tag in &request.policy.tags {
+        if !listing
+            .archives
+            .iter()
+            .any(|it| it.entry.tags.contains(tag))
+        {
+            session.warn(&format!("--keep-tag `{tag}` matches no archive"));
+        }
+    }
+    let verdicts = judge(session, &*storage, request, listing.archives, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
     }
@@ -107,7 +116,7 @@ pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> 
 fn judge(
     session: &Session,
     storage: &dyn Storage,
-    policy: &Policy,
+    request: &PruneRequest,
     archives: Vec<Archived>,
     now: Timestamp,
 ) -> Result<Vec<Verdict>> {
@@ -121,11 +130,16 @@ fn judge(
     }
     for places in groups.values() {
         let group = places.iter().map(|at| candidate(&archives[*at]));
-        let reasons = policy.reasons(&group.collect::<Vec<_>>());
+        let reasons = request.policy.reasons(&group.collect::<Vec<_>>());
         for (at, why) in places.iter().zip(reasons) {
             if !why.is_empty() {
                 fates[*at] = Fate::Kept(why);
             }
+        }
+        if let Some(at) =
+            last_with_objects(&archives, places).filter(|at| fates[*at] == Fate::Deleted)
+        {
+            fates[at] = Fate::Needed("newer archives are empty".to_owned());
         }
     }
     let jobs = Jobs::unfinished(session)?;
@@ -137,6 +151,7 @@ fn judge(
         let file = &archived.entry.file;
         let needed = match jobs.needs(file) {
             Some(job) => Some(job),
+            None if request.groups_of.contains(file) => Some("this run has made it".to_owned()),
             None if used.contains(file) => catalog::reader_of(storage, file, now)?,
             None => None,
         };
@@ -148,6 +163,17 @@ fn judge(
     Ok(verdicts
         .map(|(archived, fate)| Verdict { archived, fate })
         .collect())
+}
+
+/// The place of the last complete archive of a group that has objects. Its collection may have been emptied by mistake.
+fn last_with_objects(archives: &[Archived], places: &[usize]) -> Option<usize> {
+    let has_objects =
+        |at: &usize| archives[*at].status().is_good() && archives[*at].entry.object_count > 0;
+    places
+        .iter()
+        .copied()
+        .filter(has_objects)
+        .max_by_key(|at| archives[*at].entry.timestamp)
 }
 
 fn candidate(archived: &Archived) -> Candidate {
