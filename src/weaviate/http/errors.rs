@@ -91,7 +91,7 @@ impl Client {
                 "a reply that is not the expected JSON"
             };
             return Error::transient(format!(
-                "{} sent {what} in reply to: {doing}",
+                "{} sent {what} when asked to {doing}",
                 self.address()
             ))
             .with_reaction(Reaction::Suspect);
