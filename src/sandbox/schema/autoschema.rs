@@ -38,7 +38,6 @@ pub(in crate::sandbox) fn ensure(
             .cloned();
         match known {
             Some(known) => widen(data, class, &known, value),
-            None if *value == Json::Null => {}
             None => {
                 let added =
                     schema::insert_property(data, class, &property(&name, value, "property"));
@@ -177,7 +176,7 @@ fn widen_nested(property: &mut Value, item: &Json<'_>) -> bool {
         return false;
     };
     let mut widened = false;
-    for (name, value) in members.iter().filter(|(_, value)| *value != Json::Null) {
+    for (name, value) in members {
         let name = small(name);
         match nested
             .iter_mut()
