@@ -134,6 +134,9 @@ fn property_column(name: &str) -> String {
     }
 }
 
+/// The size at which a data page is closed. Small pages stay in the CPU cache while they are encoded.
+const PAGE_BYTES: usize = 64 << 10;
+
 /// The storage settings of the columns. Vectors are not compressed: they hardly get smaller, and compressing them
 /// takes a third of the time of a part. See the measurements in `docs/reference/archive-format.md`.
 fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
@@ -144,6 +147,8 @@ fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
         .set_created_by(format!("elysiactl version {}", env!("CARGO_PKG_VERSION")))
         .set_compression(compression(codec))
         .set_dictionary_enabled(false)
+        .set_data_page_size_limit(PAGE_BYTES)
+        .set_write_batch_size(PAGE_BYTES / size_of::<f32>())
         .set_statistics_enabled(EnabledStatistics::Chunk)
         // Row groups are small, so a page index would only repeat the footer.
         .set_offset_index_disabled(true)

@@ -1,6 +1,6 @@
 //! A visitor that writes pages to a Parquet file.
 //!
-//! Values are collected in columns and encoded when they reach half a megabyte. A row group is closed at two
+//! Values are collected in columns and encoded when they reach 128 KiB. A row group is closed at two
 //! megabytes, whatever the length of the part. So a writer needs little memory besides the part itself.
 
 use std::sync::Arc;
@@ -21,8 +21,9 @@ use crate::format::write_base64_vector;
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit, check_length, decode_vector};
 
-/// The number of collected bytes at which values are encoded.
-const CHUNK: usize = 512 << 10;
+/// The number of collected bytes at which values are encoded. With larger chunks and pages, the allocator keeps returning
+/// memory to the system, and a backup takes a tenth longer.
+const CHUNK: usize = 128 << 10;
 /// The number of encoded bytes at which a row group is closed.
 const ROW_GROUP: usize = 2 << 20;
 /// The estimated size of an object besides its values: id, times and nulls.
