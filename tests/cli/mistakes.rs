@@ -169,6 +169,13 @@ fn nothing_is_deleted_at_the_address_in_the_environment_if_the_command_names_ano
             .with(2);
         assert!(ended.stderr.contains("names another server"), "{ended:#?}");
     }
+    write(&world, "profile", "ELYSIACTL_PROFILE=other");
+    world
+        .run("col rm Article --force --env-file profile")
+        .with(2);
+    world
+        .run("col copy Article Copy --block-writes --profile other")
+        .with(2);
     assert!(world.writes().is_empty());
     let shown = world.run("config show --env-file env").with(0);
     assert!(!shown.stdout.contains("WEAVIATE_API_KEY"), "{shown:#?}");

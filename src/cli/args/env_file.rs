@@ -17,7 +17,7 @@ const VARIABLE: &str = "ELYSIACTL_ENV_FILE";
 
 /// Set for the new program, to the path of the file, if its server is not the one in the environment.
 pub const OVERRIDDEN: &str = "ELYSIACTL_ENV_FILE_OVERRIDDEN";
-/// The variables with a server's address.
+/// The variables with a server's address, in order of precedence.
 pub const ADDRESSES: [&str; 3] = ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"];
 /// How the names of variables start that belong to one server.
 const OF_SERVER: [&str; 8] = [
@@ -68,14 +68,15 @@ pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
     Err(failed).doing(doing)
 }
 
-/// True if both have addresses, and the environment lacks one of those in the file.
+/// True if the file has an address, and another one in the environment takes precedence.
 fn names_another_server(variables: &[(String, String)], environment: &Environment) -> bool {
-    let set = ADDRESSES.iter().filter_map(|name| environment.get(name));
-    let set: Vec<&str> = set.map(|url| url.trim_end_matches('/')).collect();
-    let mut named = variables
+    let file = Environment::of(variables.iter().map(|(name, value)| (&**name, &**value)));
+    let own = ADDRESSES.iter().find_map(|name| file.get(name));
+    let used = ADDRESSES
         .iter()
-        .filter(|(name, url)| ADDRESSES.contains(&name.as_str()) && !url.is_empty());
-    !set.is_empty() && named.any(|(_, url)| !set.contains(&url.trim_end_matches('/')))
+        .find_map(|name| environment.get(name).or(file.get(name)));
+    own.zip(used)
+        .is_some_and(|(own, used)| own.trim_end_matches('/') != used.trim_end_matches('/'))
 }
 
 /// The path after the flag, and the words without both. After `--` everything is a name.
@@ -131,6 +132,31 @@ fn unquoted(value: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_address_that_is_used_can_conflict_with_the_file() {
+        for (file, shell, conflicts) in [
+            ("WEAVIATE_URL=b", &[("WCD_URL", "a")][..], false),
+            (
+                "WEAVIATE_URL=b",
+                &[("WEAVIATE_URL", "a"), ("WCD_URL", "b")],
+                true,
+            ),
+            (
+                "WEAVIATE_URL=a/\nWCD_URL=b",
+                &[("WEAVIATE_URL", "a")],
+                false,
+            ),
+            ("WCD_URL=b", &[("WEAVIATE_URL", "a")], true),
+            ("WEAVIATE_API_KEY=k", &[("WEAVIATE_URL", "a")], false),
+        ] {
+            let found = names_another_server(
+                &parse(file).unwrap(),
+                &Environment::of(shell.iter().copied()),
+            );
+            assert_eq!(found, conflicts, "{file} {shell:?}");
+        }
+    }
 
     #[test]
     fn comments_quotes_and_windows_files_are_understood_and_nothing_is_expanded() {

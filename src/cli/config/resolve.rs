@@ -47,7 +47,7 @@ fn check_is_meant(
         return Ok(());
     };
     let is_elsewhere = |it: &&Chosen| {
-        matches!(it.name.origin, Origin::Flag(_))
+        it.name.origin != Origin::Default
             && it
                 .address
                 .as_ref()
@@ -69,7 +69,7 @@ fn check_is_meant(
         ),
     )
     .with_kept("nothing was changed")
-    .with_hint(format!("unset `{variable}`, or pass --url")))
+    .with_hint(format!("unset `{variable}` to use the other server")))
 }
 
 /// The hooks of the named profile, or of the default one. A profile that cannot be read has none: the command reports

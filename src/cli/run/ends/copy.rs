@@ -32,7 +32,8 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         &one,
         None,
         match args.block_writes {
-            true => Purpose::Write,
+            // Blocking the wrong server would stop its applications.
+            true => Purpose::Destroy,
             false => Purpose::Read,
         },
     )?;
