@@ -73,7 +73,10 @@ fn a_certificate_of_ones_own_is_trusted_with_aws_ca_bundle() {
 fn a_setting_that_cannot_be_sent_is_refused_by_its_name() {
     let world = World::with(1);
     let endpoint = format!("http://{}", dead());
+    std::fs::write(world.path().join("token"), "s3cret\n").unwrap();
     for (name, value) in [
+        ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "token"),
+        ("AWS_METADATA_ENDPOINT", "a b"),
         ("AWS_ENDPOINT_URL", "localhost:1"),
         ("AWS_ENDPOINT_URL", "http://localhost:1 "),
         ("AWS_ENDPOINT_URL", "http://localhost:99999"),

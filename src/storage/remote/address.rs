@@ -64,11 +64,10 @@ impl Address {
     /// Environment variables win over the profile, as in the AWS tools.
     fn amazon(&self) -> Result<AmazonS3Builder> {
         let profile = Profile::of_environment()?;
-        for setting in ["endpoint_url", "region"] {
-            if let Some(value) = profile.get(setting) {
-                settings::check(setting, value).map_err(|error| error.within("the AWS profile"))?;
-            }
-        }
+        // The variables are checked first, so only a value of the profile can fail here.
+        let check = |setting, value: &str| {
+            settings::check(setting, value).map_err(|error| error.within("the AWS profile"))
+        };
         let or_profile = |variables: &[&str], setting: &str| {
             let set = variables.iter().find_map(|name| std::env::var(name).ok());
             set.or_else(|| profile.get(setting).map(str::to_owned))
@@ -95,15 +94,19 @@ impl Address {
             .with_bucket_name(&self.bucket)
             .with_retry(once());
         if let Some(endpoint) = endpoint {
+            check("endpoint", &endpoint)?;
             builder = builder.with_endpoint(endpoint);
         }
         if let Some(region) = or_profile(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region") {
+            check("region", &region)?;
             builder = builder.with_region(region);
         }
         let has_own = ["AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE"]
             .iter()
             .any(|name| std::env::var_os(name).is_some());
         if !has_own && let Some((key, secret, token)) = profile.credentials()? {
+            check("access_key_id", key)?;
+            check("token", token.unwrap_or_default())?;
             builder = builder
                 .with_access_key_id(key)
                 .with_secret_access_key(secret);

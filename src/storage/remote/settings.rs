@@ -2,15 +2,23 @@
 //!
 //! No error shows a value, because it may be a secret.
 
+use std::path::Path;
+
 use crate::error::{Error, Kind, Result};
+use crate::storage::read_small_text;
 
 /// The names of settings without the prefix of their service, by what they hold.
-const ENDPOINTS: [&str; 5] = [
+const ENDPOINTS: [&str; 10] = [
     "endpoint",
     "endpoint_url",
     "endpoint_url_s3",
     "storage_endpoint",
     "base_url",
+    "endpoint_url_sts",
+    "metadata_endpoint",
+    "container_credentials_full_uri",
+    "authority_host",
+    "msi_endpoint",
 ];
 const REGIONS: [&str; 2] = ["region", "default_region"];
 const CREDENTIALS: [&str; 7] = [
@@ -37,6 +45,12 @@ pub(super) fn check_variables(prefix: &str) -> Result<()> {
 
 /// Checks the value of a setting. Any value of an unknown setting is accepted.
 pub(super) fn check(setting: &str, value: &str) -> Result<()> {
+    // The client sends the content as it is, and reports a file that it cannot read.
+    if setting == "container_authorization_token_file"
+        && let Ok(token) = read_small_text(Path::new(value))
+    {
+        return check("token", &token).map_err(|error| error.within("in this file"));
+    }
     let is_word = value.bytes().all(|byte| byte.is_ascii_graphic());
     let is_name = value
         .bytes()
