@@ -333,6 +333,6 @@ fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
     let count = counted(pruned.refused.len() as u64, "job");
     Err(
         Error::new(kind, format!("{count} could not be read or deleted"))
-            .with_hint("run `elysiactl jobs show ID` for details; delete a damaged folder by hand"),
+            .with_hint("run `elysiactl jobs show ID` for details; delete a folder by hand only if it is damaged"),
     )
 }

@@ -172,7 +172,9 @@ impl Looked {
             switch_alias,
             ..
         } = &self.request;
-        let is_part = subset.selects_objects() || self.seen.chosen.len() < self.seen.tenants.len();
+        let is_part = subset.selects_objects()
+            || !subset.properties.is_empty()
+            || self.seen.chosen.len() < self.seen.tenants.len();
         if let Some(alias) = switch_alias.as_ref().filter(|_| is_part) {
             session.warn(&format!("only a part of `{collection}` is selected; applications that use `{alias}` will not see the rest"));
         }
