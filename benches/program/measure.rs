@@ -116,9 +116,12 @@ fn status(name: &str) -> f64 {
         .unwrap_or(0.0)
 }
 
-/// The middle of an odd number of values, the upper one of an even number.
+/// The middle of an odd number of values, the mean of the two in the middle of an even number.
 pub fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
+    match values.len() {
+        0 => f64::NAN,
+        count => values[(count - 1) / 2].midpoint(values[count / 2]),
+    }
 }
