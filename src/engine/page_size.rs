@@ -9,7 +9,7 @@ use crate::sync::Mutex;
 /// Maximum bytes of all pages in memory together.
 const BYTES_IN_FLIGHT: usize = 48 << 20;
 /// Larger pages are not read faster and use more memory and CPU cache on both sides.
-const PAGE_BYTES: usize = 4 << 20;
+pub(super) const PAGE_BYTES: usize = 4 << 20;
 /// The number of pages in memory per lane that a plan assumes.
 const USUAL_PAGES_PER_LANE: usize = 4;
 /// The ids of a page of this size fit into one journal record.

@@ -157,7 +157,10 @@ impl<S: Source, K: Sink> Shared<S, K> {
             .max(1);
         let most = self.max_workers;
         self.workers.store(affordable.min(most), Ordering::Relaxed);
-        if affordable < most && !self.is_reported.swap(true, Ordering::Relaxed) {
+        // Pages of usual size may cost a worker, too, and a higher --max-memory would not change that.
+        let is_unusual = page_bytes > page_size::PAGE_BYTES
+            || page_size::is_limited_by_memory(&self.context.tuning);
+        if affordable < most && is_unusual && !self.is_reported.swap(true, Ordering::Relaxed) {
             self.context.reporter.event(&Event::Warning(&format!(
                 "using {affordable} instead of {most} workers to stay within --max-memory, because the objects are large"
             )));
