@@ -167,3 +167,19 @@ fn wrong_credentials_are_refused_with_the_variables_to_set() {
         ended.stderr
     );
 }
+
+#[test]
+fn a_lease_that_is_deleted_while_it_is_read_does_not_stop_a_backup() {
+    let desk = Desk::with(5);
+    let name = ".Article.0123abcd.lease";
+    let lease = desk.store.file(name);
+    std::fs::write(&lease, "{}").unwrap();
+    desk.store.fail(move |method, path| {
+        if method == Method::GET && path.ends_with(name) && lease.exists() {
+            std::fs::remove_file(&lease).unwrap();
+        }
+        None
+    });
+    desk.run("col backup Article -o s3://backups").with(0);
+    assert!(!desk.store.file(name).exists());
+}

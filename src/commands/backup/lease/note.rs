@@ -1,17 +1,16 @@
 //! The content of a lease file, and what it says about the run that wrote it.
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::archive::short_name;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Kind, Result};
 use crate::job::JobId;
 use crate::journal::Holder;
 use crate::model::CollectionName;
-use crate::storage::{Storage, Stream};
+use crate::storage::Storage;
 
 /// No lease is longer.
 const LONGEST: u64 = 4 << 10;
@@ -116,17 +115,13 @@ pub(super) fn name(collection: &str, job: &str) -> String {
 
 /// The bytes of a small file; `None` if it is gone by now.
 pub(super) fn read(storage: &dyn Storage, key: &str) -> Result<Option<Vec<u8>>> {
-    let file = match storage.read(key) {
-        Err(error) if error.kind() == Kind::NotFound => return Ok(None),
-        file => file?,
-    };
-    let mut text = Vec::new();
-    let outcome = Stream::new(file).take(LONGEST).read_to_end(&mut text);
-    outcome.map_err(|cause| {
-        let path = storage.path(key);
-        Error::new(Kind::Failed, format!("cannot read `{}`", path.display())).with_cause(cause)
-    })?;
-    Ok(Some(text))
+    // In one request, because its run may replace or delete it at any moment.
+    match storage.read_whole(key, LONGEST) {
+        Err(error) if error.kind() == Kind::NotFound => Ok(None),
+        // Too long for a lease of this version.
+        Err(error) if error.kind() == Kind::Difference => Ok(Some(Vec::new())),
+        bytes => bytes.map(Some),
+    }
 }
 
 /// Containers may share a host name but not processes, so this identifies the boot and the process namespace.
