@@ -271,17 +271,21 @@ impl World {
     /// Starts the program and waits until it has made this request, which gets no answer before the faults are cleared.
     #[track_caller]
     pub fn start_held(&self, words: &str, number: u64, kind: (&str, &str)) -> Running {
-        self.sandbox.faults().add(Rule::new(
+        let rule = self.sandbox.faults().add(Rule::new(
             kind.0,
             kind.1,
             When::Nth(number..=number),
             Fault::Stall(None),
         ));
-        let (arrived, arrival) = std::sync::mpsc::channel();
-        self.at_request(number, kind, move || arrived.send(()).unwrap());
-        let running = self.start(words);
-        if arrival.recv_timeout(STUCK).is_err() {
-            panic!("never came so far: {:#?}", running.wait());
+        let (running, since) = (self.start(words), Instant::now());
+        // Its arrival is not enough: until the rule was applied, a request of the test could be held instead.
+        while self.sandbox.faults().struck(rule) == 0 {
+            assert!(
+                since.elapsed() < STUCK,
+                "never came so far: {:#?}",
+                running.wait()
+            );
+            std::thread::sleep(Duration::from_millis(1));
         }
         running
     }
