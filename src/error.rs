@@ -92,15 +92,18 @@ pub enum Reaction {
 
 /// An error with its kind, message, hint and cause.
 #[derive(Debug)]
-pub struct Error {
+pub struct Error(Box<Details>);
+
+/// Boxed, because the loops over objects return a [`Result`] for every value, and a small one stays in registers.
+#[derive(Debug)]
+struct Details {
     kind: Kind,
     reaction: Reaction,
     message: String,
     kept: Option<String>,
     hint: Option<String>,
     cause: Option<Box<dyn std::error::Error + Send + Sync>>,
-    /// A `u16`, because it fits into space that alignment leaves unused.
-    member: Option<u16>,
+    member: Option<u32>,
 }
 
 /// The result of every fallible function of the program.
@@ -108,8 +111,9 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 impl Error {
     /// A permanent error. `message` is one lower-case fragment without a full stop, user values in backticks.
+    #[cold]
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
-        Error {
+        Error(Box::new(Details {
             kind,
             reaction: Reaction::Permanent,
             message: message.into(),
@@ -117,7 +121,7 @@ impl Error {
             hint: None,
             cause: None,
             member: None,
-        }
+        }))
     }
 
     /// An error that may disappear on a retry.
@@ -132,25 +136,25 @@ impl Error {
 
     /// Sets how a caller may react.
     pub fn with_reaction(mut self, reaction: Reaction) -> Self {
-        self.reaction = reaction;
+        self.0.reaction = reaction;
         self
     }
 
     /// Changes the kind and keeps everything else.
     pub fn with_kind(mut self, kind: Kind) -> Self {
-        self.kind = kind;
+        self.0.kind = kind;
         self
     }
 
     /// Sets what is already safe.
     pub fn with_kept(mut self, kept: impl Into<String>) -> Self {
-        self.kept = Some(kept.into());
+        self.0.kept = Some(kept.into());
         self
     }
 
     /// Sets what to do next.
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
-        self.hint = Some(hint.into());
+        self.0.hint = Some(hint.into());
         self
     }
 
@@ -159,83 +163,83 @@ impl Error {
         mut self,
         cause: impl Into<Box<dyn std::error::Error + Send + Sync>>,
     ) -> Self {
-        self.cause = Some(cause.into());
+        self.0.cause = Some(cause.into());
         self
     }
 
     /// Prefixes the message with the operation that failed.
     pub fn within(mut self, doing: impl fmt::Display) -> Self {
-        self.message = format!("{doing}: {}", self.message);
+        self.0.message = format!("{doing}: {}", self.0.message);
         self
     }
 
     /// Changes the message, what is kept and the hint.
     pub fn map_texts(mut self, change: impl Fn(&str) -> String) -> Self {
-        self.message = change(&self.message);
-        self.kept = self.kept.as_deref().map(&change);
-        self.hint = self.hint.as_deref().map(&change);
+        self.0.message = change(&self.0.message);
+        self.0.kept = self.0.kept.as_deref().map(&change);
+        self.0.hint = self.0.hint.as_deref().map(&change);
         self
     }
 
     /// Sets the collection that the error concerns, unless it is already set.
     pub fn of_member(mut self, member: u32) -> Self {
-        self.member = self.member.or(u16::try_from(member).ok());
+        self.0.member = self.0.member.or(Some(member));
         self
     }
 
     /// The number of the collection within its group that the error concerns.
     pub fn member(&self) -> Option<u32> {
-        self.member.map(u32::from)
+        self.0.member
     }
 
     /// The kind of the error.
     pub fn kind(&self) -> Kind {
-        self.kind
+        self.0.kind
     }
 
     /// How a caller may react.
     pub fn reaction(&self) -> Reaction {
-        self.reaction
+        self.0.reaction
     }
 
     /// True if a retry may help.
     pub fn is_transient(&self) -> bool {
         matches!(
-            self.reaction,
+            self.0.reaction,
             Reaction::Transient { .. } | Reaction::TimedOut { .. } | Reaction::Suspect
         )
     }
 
     /// True if the request timed out or its connection broke.
     pub fn is_time_out(&self) -> bool {
-        matches!(self.reaction, Reaction::TimedOut { .. })
+        matches!(self.0.reaction, Reaction::TimedOut { .. })
     }
 
     /// The message, without `kept`, hint and cause.
     pub fn message(&self) -> &str {
-        &self.message
+        &self.0.message
     }
 
     /// What is already safe.
     pub fn kept(&self) -> Option<&str> {
-        self.kept.as_deref()
+        self.0.kept.as_deref()
     }
 
     /// What to do next.
     pub fn hint(&self) -> Option<&str> {
-        self.hint.as_deref()
+        self.0.hint.as_deref()
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
+        f.write_str(&self.0.message)
     }
 }
 
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        self.cause.as_deref().map(|cause| cause as _)
+        self.0.cause.as_deref().map(|cause| cause as _)
     }
 }
 
