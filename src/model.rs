@@ -15,7 +15,9 @@ mod similar;
 pub use beacon::{Beacon, Renames};
 pub use filter::{Evaluation, Filter};
 pub use ids::IdSet;
-pub use json::{DEPTH_LIMIT, TOO_DEEP, is_too_deep, set_member};
+pub use json::{
+    DEPTH_LIMIT, TOO_DEEP, is_too_deep, plain_json_string, set_member, write_json_string,
+};
 pub use older::stored_name;
 pub use property::{DataType, PropertyType};
 pub use similar::closest;

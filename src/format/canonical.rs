@@ -9,12 +9,12 @@
 //! References keep their order and duplicates. A beacon without a collection refers to the only possible collection
 //! of the property. Renamed collections are compared under their names at the other end.
 
-use std::collections::HashMap;
 use std::fmt;
 
+use ahash::HashMap;
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 
-use crate::model::{Beacon, DataType, PropertyType, Renames};
+use crate::model::{Beacon, DataType, PropertyType, Renames, plain_json_string};
 
 /// How a value is compared, derived from its type.
 #[derive(Debug)]
@@ -100,6 +100,9 @@ impl Names {
 
 /// Appends the canonical form of JSON text. Text that is nested too deeply for the parser is compared as it is.
 pub(crate) fn write_canonical(out: &mut Vec<u8>, json: &str, hint: &Hint, names: &Names) {
+    if let Some(text) = plain_json_string(json) {
+        return Canonical { out, hint, names }.text(text);
+    }
     let before = out.len();
     let mut deserializer = serde_json::Deserializer::from_str(json);
     let outcome = Canonical { out, hint, names }.deserialize(&mut deserializer);

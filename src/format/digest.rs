@@ -5,9 +5,10 @@
 //! be compared with a live collection in one pass. Times and blob hashes are left out, because a restore cannot
 //! reproduce them.
 
-use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
+
+use ahash::HashMap;
 
 use super::canonical::{Hint, Names, write_bytes, write_canonical};
 use super::tally::{Digest, Tallies, place_of};
@@ -96,21 +97,15 @@ impl Digester {
         self.last
     }
 
-    fn member(&mut self, tag: u8, name: &str) -> Range<usize> {
-        let start = self.body.len();
-        self.body.push(tag);
-        self.body.extend_from_slice(name.as_bytes());
-        let end = self.body.len();
-        self.body
-            .extend_from_slice(&(name.len() as u64).to_le_bytes());
-        start..end
-    }
-
     fn add_vector(&mut self, name: Option<&str>, dimensions: usize, bytes: &[u8]) {
         if bytes.is_empty() {
             return;
         }
-        let named = self.member(if name.is_none() { b'v' } else { b'w' }, name.unwrap_or(""));
+        let named = begin_member(
+            &mut self.body,
+            if name.is_none() { b'v' } else { b'w' },
+            name.unwrap_or(""),
+        );
         self.body
             .extend_from_slice(&(dimensions as u64).to_le_bytes());
         write_bytes(&mut self.body, bytes);
@@ -145,6 +140,16 @@ impl Digester {
     }
 }
 
+/// Starts a member, and returns the range of its tag and name.
+fn begin_member(body: &mut Vec<u8>, tag: u8, name: &str) -> Range<usize> {
+    let start = body.len();
+    body.push(tag);
+    body.extend_from_slice(name.as_bytes());
+    let end = body.len();
+    body.extend_from_slice(&(name.len() as u64).to_le_bytes());
+    start..end
+}
+
 impl Visit for Digester {
     fn object(&mut self, key: &Key, _: Times) -> Result<()> {
         self.key = Some(key.clone());
@@ -160,13 +165,12 @@ impl Visit for Digester {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        let shape = self.shape.clone();
-        let hint = shape.hint(name);
+        let hint = self.shape.hint(name);
         if matches!(hint, Hint::Ignored) || json.trim_ascii() == "null" {
             return Ok(());
         }
-        let named = self.member(b'p', name);
-        write_canonical(&mut self.body, json, hint, &shape.names);
+        let named = begin_member(&mut self.body, b'p', name);
+        write_canonical(&mut self.body, json, hint, &self.shape.names);
         self.members
             .push((named.clone(), named.start..self.body.len()));
         Ok(())

@@ -1,4 +1,4 @@
-//! Limits the nesting depth of external JSON, and sets members in JSON values.
+//! Limits the nesting depth of external JSON, reads and writes simple strings, and sets members in JSON values.
 
 use serde_json::{Map, Value};
 
@@ -48,6 +48,28 @@ fn end_of_text(bytes: &[u8], mut at: usize) -> usize {
         }
     }
     bytes.len()
+}
+
+/// True if JSON writes the text without escapes.
+fn needs_no_escapes(text: &str) -> bool {
+    // Without branches and an early exit, the compiler can check many bytes at once.
+    let is_plain = |byte: u8| (byte >= 0x20) & (byte != b'"') & (byte != b'\\');
+    text.bytes()
+        .fold(true, |plain, byte| plain & is_plain(byte))
+}
+
+/// The text of a JSON string without escapes; `None` for any other JSON.
+pub fn plain_json_string(json: &str) -> Option<&str> {
+    let text = json.strip_prefix('"')?.strip_suffix('"')?;
+    needs_no_escapes(text).then_some(text)
+}
+
+/// Appends text as a JSON string, spelled as `serde_json` does.
+pub fn write_json_string(text: &str, json: &mut String) {
+    match needs_no_escapes(text) {
+        true => json.extend(["\"", text, "\""]),
+        false => json.push_str(&Value::from(text).to_string()),
+    }
 }
 
 /// Sets the member at the end of `path` and creates missing or null objects on the way. A value on the way that is
@@ -103,6 +125,23 @@ mod tests {
             let text = "[".repeat(levels) + &"]".repeat(levels);
             let is_read = serde_json::from_str::<Value>(&text).is_ok();
             assert_eq!(is_read, !is_too_deep(&text), "{levels}");
+        }
+    }
+
+    #[test]
+    fn strings_are_read_and_written_as_the_parser_does() {
+        for character in ('\0'..='\u{80}').chain(['é', '\u{2028}']) {
+            let (text, mut written) = (format!("a{character}b"), String::new());
+            write_json_string(&text, &mut written);
+            assert_eq!(written, json!(text).to_string());
+            let quoted = format!("\"{text}\"");
+            assert_eq!(
+                plain_json_string(&quoted),
+                (quoted == written).then_some(&*text)
+            );
+        }
+        for other in ["", "\"", "1", "[\"a\"]", " \"a\""] {
+            assert_eq!(plain_json_string(other), None, "{other}");
         }
     }
 

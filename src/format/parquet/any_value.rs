@@ -12,9 +12,10 @@ use arrow_schema::{DataType, TimeUnit};
 use base64_simd::STANDARD;
 use jiff::Timestamp;
 
-use super::show::{checked, write_text};
+use super::show::checked;
 use super::unreadable;
 use crate::error::{Error, Kind, Result};
+use crate::model::write_json_string;
 
 const DAY: i128 = 86_400_000_000_000;
 
@@ -63,7 +64,7 @@ pub(super) fn write_value(column: &ArrayRef, row: usize, out: &mut String) -> Re
         } else {
             "false"
         }),
-        DataType::Utf8 => write_text(column.as_string::<i32>().value(row), out)?,
+        DataType::Utf8 => write_json_string(column.as_string::<i32>().value(row), out),
         DataType::Int8 => write_int::<Int8Type>(column, row, out),
         DataType::Int16 => write_int::<Int16Type>(column, row, out),
         DataType::Int32 => write_int::<Int32Type>(column, row, out),
@@ -157,7 +158,7 @@ fn write_struct(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
     out.push('{');
     for (index, (field, values)) in members.fields().iter().zip(members.columns()).enumerate() {
         out.push_str(if index > 0 { "," } else { "" });
-        write_text(field.name(), out)?;
+        write_json_string(field.name(), out);
         out.push(':');
         write_value(values, row, out)?;
     }

@@ -1,8 +1,8 @@
 //! The columns of an archive's Parquet files, derived from the definition.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
+use ahash::HashMap;
 use arrow_schema::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
 use parquet::arrow::ArrowSchemaConverter;
 use parquet::basic::{Compression, Encoding, GzipLevel, ZstdLevel};
@@ -75,8 +75,8 @@ impl Columns {
             schema: Arc::new(Schema::empty()),
             properties: Vec::new(),
             vectors: vec![false],
-            property_places: HashMap::new(),
-            vector_places: HashMap::new(),
+            property_places: HashMap::default(),
+            vector_places: HashMap::default(),
             settings: WriterProperties::default(),
         };
         let mut fields = fixed_fields();

@@ -13,6 +13,7 @@ use serde_json::value::RawValue;
 use super::numbers::{NumberStyle, write_date};
 use super::unreadable;
 use crate::error::Result;
+use crate::model::write_json_string;
 use crate::pipe::Vector;
 
 /// Values of one type.
@@ -53,7 +54,7 @@ impl Scalars {
                 true => "true",
                 false => "false",
             }),
-            Scalars::Text(values) => write_text(values.value(index), out)?,
+            Scalars::Text(values) => write_json_string(values.value(index), out),
             Scalars::Date(values) => {
                 out.push('"');
                 write_date(values.value(index), out);
@@ -67,22 +68,6 @@ impl Scalars {
         }
         Ok(())
     }
-}
-
-pub(super) fn write_text(text: &str, out: &mut String) -> Result<()> {
-    let is_plain = |byte: u8| byte >= 0x20 && byte != b'"' && byte != b'\\';
-    // `fold` instead of `all`: without an early exit, the compiler can check many bytes at once.
-    if text
-        .bytes()
-        .fold(true, |plain, byte| plain & is_plain(byte))
-    {
-        out.push('"');
-        out.push_str(text);
-        out.push('"');
-        return Ok(());
-    }
-    out.push_str(&serde_json::to_string(text).map_err(unreadable)?);
-    Ok(())
 }
 
 /// Checks that text from a file is a single JSON value, because it is copied into requests unchanged.

@@ -1,7 +1,6 @@
 //! Converts property values that were read to the form in which they can be written. Most stay unchanged.
 
-use std::collections::HashMap;
-
+use ahash::HashMap;
 use serde_json::Value;
 
 use crate::error::{Error, Kind, Result};

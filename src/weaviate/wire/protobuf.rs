@@ -23,8 +23,9 @@ impl<'a> Wire<'a> {
         }
     }
 
+    #[inline]
     pub fn text(self) -> Result<&'a str> {
-        std::str::from_utf8(self.bytes()).map_err(|_| malformed("a text is not UTF-8"))
+        simdutf8::basic::from_utf8(self.bytes()).map_err(|_| malformed("a text is not UTF-8"))
     }
 
     /// The number of a varint field; 0 for any other field.
@@ -51,6 +52,7 @@ impl<'a> Wire<'a> {
 }
 
 /// The error for an invalid message. It is transient, because the message may have been damaged on its way.
+#[cold]
 pub(in crate::weaviate) fn malformed(why: &str) -> Error {
     Error::transient(format!(
         "the server sent a gRPC message that cannot be read: {why}"
@@ -95,6 +97,7 @@ impl<'a> Fields<'a> {
         }
     }
 
+    #[inline]
     fn long_varint(&mut self) -> Result<u64> {
         let mut number = 0;
         for (index, byte) in self.0.iter().enumerate().take(10) {
@@ -107,7 +110,7 @@ impl<'a> Fields<'a> {
         Err(malformed("a number is too long"))
     }
 
-    #[inline]
+    #[inline(always)]
     fn field(&mut self) -> Result<(u64, Wire<'a>)> {
         let tag = self.varint()?;
         let value = match tag & 7 {
@@ -130,7 +133,7 @@ impl<'a> Iterator for Fields<'a> {
     type Item = Result<(u64, Wire<'a>)>;
 
     /// Returns no more fields after an error.
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.0.is_empty() {
             return None;

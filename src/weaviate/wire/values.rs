@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
 
-use crate::error::{Error, Result};
-use crate::model::{DEPTH_LIMIT, TOO_DEEP};
+use crate::error::Result;
+use crate::model::{DEPTH_LIMIT, TOO_DEEP, write_json_string};
 use crate::weaviate::wire::protobuf::{Fields, Wire, malformed, packed_varints};
 
 /// The fields of the message Value.
@@ -101,10 +101,11 @@ fn has_doubtful_list(value: &[u8]) -> Result<bool> {
     Ok(false)
 }
 
-/// False if there are too few bytes for [`DEPTH_LIMIT`] levels. Each level needs at least the tags and lengths of its
-/// nested messages.
+/// False if there are too few members for [`DEPTH_LIMIT`] levels. A member adds at most two levels: a list and its object.
 pub(in crate::weaviate) fn may_be_too_deep(properties: &[u8]) -> bool {
-    properties.len() >= DEPTH_LIMIT * 4
+    /// The tag before the value of each member. As a control character, it is rare in text.
+    const VALUE_TAG: u8 = 2 << 3 | 2;
+    memchr::memchr_iter(VALUE_TAG, properties).count() >= DEPTH_LIMIT / 2
 }
 
 /// True if the value has [`DEPTH_LIMIT`] levels or more. Only objects are checked, without recursion.
@@ -167,7 +168,7 @@ fn write_value_at(value: &[u8], json: &mut String, depth: usize) -> Result<bool>
         (field::BOOL, is) => json.push_str(if is.number() != 0 { "true" } else { "false" }),
         (field::INT, int) => write_int(int.number() as i64, json),
         (field::TEXT | field::DATE | field::UUID | field::BLOB, text) => {
-            write_text(text.text()?, json)?
+            write_json_string(text.text()?, json)
         }
         (field::LIST, list) => write_list(list.bytes(), json, depth)?,
         (field::OBJECT, object) => write_object(object.bytes(), json, depth)?,
@@ -188,27 +189,6 @@ fn write_number(number: f64, json: &mut String) -> Result<()> {
 
 fn write_int(int: i64, json: &mut String) {
     json.push_str(itoa::Buffer::new().format(int));
-}
-
-fn write_text(text: &str, json: &mut String) -> Result<()> {
-    let is_plain = |byte: u8| byte >= 0x20 && byte != b'"' && byte != b'\\';
-    // `fold` instead of `all`: without an early exit, the compiler can check many bytes at once.
-    if text
-        .bytes()
-        .fold(true, |plain, byte| plain & is_plain(byte))
-    {
-        json.push('"');
-        json.push_str(text);
-        json.push('"');
-        return Ok(());
-    }
-    let escaped = serde_json::to_string(text).map_err(|cause| unwritable(&cause))?;
-    json.push_str(&escaped);
-    Ok(())
-}
-
-fn unwritable(cause: &serde_json::Error) -> Error {
-    malformed(&cause.to_string())
 }
 
 fn write_list(value: &[u8], json: &mut String, depth: usize) -> Result<()> {
@@ -239,7 +219,7 @@ fn write_elements(kind: u64, values: &[u8], json: &mut String, depth: usize) -> 
         list::TEXTS | list::DATES | list::UUIDS => {
             for text in Fields::of(values) {
                 element(json);
-                write_text(text?.1.text()?, json)?;
+                write_json_string(text?.1.text()?, json);
             }
         }
         list::OBJECTS => {
@@ -290,7 +270,7 @@ fn write_object(properties: &[u8], json: &mut String, depth: usize) -> Result<()
         if !std::mem::take(&mut is_first) {
             json.push(',');
         }
-        write_text(name, json)?;
+        write_json_string(name, json);
         json.push(':');
         if !write_value_at(value, json, depth + 1)? {
             json.push_str("null");
@@ -333,9 +313,9 @@ fn write_phone(phone: &[u8], json: &mut String) -> Result<()> {
         }
     }
     json.push_str("{\"defaultCountry\":");
-    write_text(country, json)?;
+    write_json_string(country, json);
     json.push_str(",\"input\":");
-    write_text(input, json)?;
+    write_json_string(input, json);
     json.push('}');
     Ok(())
 }

@@ -198,6 +198,7 @@ fn a_deeply_nested_value_is_detected_and_not_written() {
         (5_000, true, true),
     ] {
         let value = nested_deep(levels, is_list);
+        assert!(may_be_too_deep(&value) || !is_deep, "{levels}");
         assert_eq!(is_too_deep(&value).unwrap(), is_deep, "{levels}");
         let mut json = String::new();
         assert_eq!(write_value(&value, &mut json).is_err(), is_deep, "{levels}");

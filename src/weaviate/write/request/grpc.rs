@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Key};
+use crate::model::{CollectionName, Key, plain_json_string};
 use crate::pipe::{Vector, decode_vector};
 use crate::weaviate::wire::members::members;
 use crate::weaviate::wire::protobuf::Add;
@@ -288,12 +288,9 @@ fn nested(name: &str, json: &str) -> Result<Properties> {
 
 /// The text of a JSON string. Without escapes it is borrowed.
 fn text<'a>(name: &str, json: &'a str) -> Result<Cow<'a, str>> {
-    match json
-        .strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'))
-    {
-        Some(plain) if !plain.contains(['\\', '"']) => Ok(Cow::Borrowed(plain)),
-        _ => parse::<String>(name, json).map(Cow::Owned),
+    match plain_json_string(json) {
+        Some(plain) => Ok(Cow::Borrowed(plain)),
+        None => parse::<String>(name, json).map(Cow::Owned),
     }
 }
 
