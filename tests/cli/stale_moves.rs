@@ -92,3 +92,25 @@ fn cancel_allows_writes_to_every_source_even_if_it_cannot_record_that() {
         assert!(world.store().read_only_shards(name).is_empty(), "{name}");
     }
 }
+
+#[test]
+fn an_alias_is_not_switched_if_selected_ids_are_missing() {
+    for flag in ["--block-writes", "--catch-up"] {
+        let world = World::with(10);
+        world.store().add_alias("Current", "Article");
+        let ids = format!(
+            "{}\n{}\n",
+            world.store().dump("Article")[0].id,
+            uuid::Uuid::from_u128(7)
+        );
+        std::fs::write(world.path().join("ids"), ids).unwrap();
+        let ended = world
+            .run(&format!("{COPY} {flag} --switch-alias Current --ids @ids"))
+            .with(3);
+        assert!(
+            ended.stderr.contains("the alias was not changed"),
+            "{ended:#?}"
+        );
+        assert_eq!(world.store().aliases()["Current"], "Article");
+    }
+}

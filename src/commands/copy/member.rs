@@ -124,8 +124,8 @@ impl Member<'_> {
             .of(&self.target.folder.state()?)
     }
 
-    /// What the source has and no copy can move, one sentence each.
-    pub fn lost_anyway(&self) -> Result<Vec<String>> {
+    /// What was asked for and no copy can move, one sentence each.
+    pub fn lost_anyway(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = Vec::new();
         let offloaded = &self.seen.offloaded;
         if !offloaded.is_empty() {
@@ -137,6 +137,8 @@ impl Member<'_> {
         }
         left_out
             .extend(lost_blobs(&self.target.definition)?.filter(|_| self.expected() != Some(0)));
+        let tally = job.tally_of(self.number);
+        left_out.extend(self.request.subset.missing_ids(tally, facts.distinct_ids));
         Ok(left_out)
     }
 

@@ -79,8 +79,7 @@ impl Member<'_> {
         let mut verdict = judge_rejects(rejects, facts.changes()?.gone, &mut notes);
         verdict = verdict.max(judge_changes(facts.changes()?, &mut notes));
         notes.extend(self.request.subset.sentences(tally.accepted));
-        let mut left_out = self.left_out(facts)?;
-        left_out.extend(self.request.subset.missing_ids(tally, facts.distinct_ids));
+        let left_out = self.left_out(job, facts)?;
         if !left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
         }
@@ -95,7 +94,7 @@ impl Member<'_> {
             notes.push("cross-references were left out because of --skip-references".to_owned());
         }
         notes.extend(FoundConflicts::of(job, self.number).sentence());
-        verdict = verdict.max(self.judge_migration(facts, &mut notes)?);
+        verdict = verdict.max(self.judge_migration(job, facts, &mut notes)?);
         verdict = verdict.max(replicas::note(folder, &mut notes)?);
         if self.is_to_be_verified()? {
             let found = facts.verification()?;
@@ -110,7 +109,12 @@ impl Member<'_> {
     }
 
     /// Adds the results of `--catch-up`, `--block-writes` and `--switch-alias`.
-    fn judge_migration(&self, facts: &MemberFacts, notes: &mut Vec<String>) -> Result<Verdict> {
+    fn judge_migration(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+        notes: &mut Vec<String>,
+    ) -> Result<Verdict> {
         let folder = &self.target.folder;
         if let Some(done) = facts.caught_up() {
             notes.push(format!(
@@ -137,6 +141,9 @@ impl Member<'_> {
         }
         if facts.is_switched() == Some(false) {
             let remedy = match facts.changes()?.removed {
+                _ if !self.lost_anyway(job, facts)?.is_empty() => {
+                    "another copy would lack the same, so change the selection or switch the alias yourself"
+                }
                 0 => "stop the writes to the source and copy again with --merge",
                 _ => "a merge deletes nothing, so copy to a new collection with --block-writes",
             };
@@ -156,8 +163,8 @@ impl Member<'_> {
     }
 
     /// What was not copied although the target's server refused nothing, one sentence each.
-    fn left_out(&self, facts: &MemberFacts) -> Result<Vec<String>> {
-        let mut left_out = self.lost_anyway()?;
+    fn left_out(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
+        let mut left_out = self.lost_anyway(job, facts)?;
         let settled = facts.settled()?;
         if let Some(why) = &settled.unlisted {
             left_out.push(format!("the aliases were not copied: {why}"));

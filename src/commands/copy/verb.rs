@@ -213,7 +213,7 @@ impl Verb for Copy<'_> {
             Stage::Create => create(group).await?,
             Stage::CatchUp => migration::catch_up(&mut group).await?,
             Stage::CutOver => migration::cut_over(job, &mut group).await?,
-            Stage::SwitchAlias => migration::switch_aliases(&mut group).await?,
+            Stage::SwitchAlias => migration::switch_aliases(job, &mut group).await?,
             _ => {
                 for (member, facts) in group {
                     let outcome = run_one(stage, job, member, facts).await;

@@ -130,7 +130,8 @@ async fn copy_last_changes(
     }
     let mut is_incomplete = false;
     for passes in &rounds.members {
-        is_incomplete |= passes.is_stuck || !passes.member.lost_anyway()?.is_empty();
+        is_incomplete |=
+            passes.is_stuck || !passes.member.lost_anyway(job, passes.facts)?.is_empty();
     }
     if is_incomplete && switches_aliases(&first.target.folder.state()?) {
         return compare_without_blocking(job, &rounds).await;
@@ -245,13 +246,16 @@ async fn switch_if_complete(
 }
 
 /// Without `--block-writes`: points the aliases at the targets, unless something is missing in one of them.
-pub(in crate::commands::copy) async fn switch_aliases(group: &mut [Participant<'_>]) -> Result<()> {
+pub(in crate::commands::copy) async fn switch_aliases(
+    job: &Job,
+    group: &mut [Participant<'_>],
+) -> Result<()> {
     let mut is_complete = true;
     for (member, facts) in &*group {
         member.check_alias(&member.session.context().policy).await?;
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
-        is_complete &= member.lost_anyway()?.is_empty();
+        is_complete &= member.lost_anyway(job, facts)?.is_empty();
         if member.is_to_be_verified()? {
             is_complete &= facts.verification()?.verdict == Verdict::Complete;
         }
