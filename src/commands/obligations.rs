@@ -64,7 +64,7 @@ pub(super) async fn settle(
     let owed = owed_in(folder, client, name)?.into_iter();
     for owed in owed.filter(|owed| !owed.may_stay()) {
         if blocked_writes::is_block(&owed) {
-            drain::wait(session, folder).await?;
+            drain::wait(session, folder, client).await?;
         }
         let is_met = policy
             .run("undo temporary changes", || undo(client, &owed))
@@ -124,7 +124,7 @@ async fn release(
             continue;
         }
         if released.is_empty() {
-            drain::wait(session, folder).await?;
+            drain::wait(session, folder, client).await?;
         }
         let undone = policy.run("allow writes", || undo(client, owed)).await?;
         released.extend(undone.map(|note| (owed, note)));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use support::program::{Moment, World};
 
 const SHARDS: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
+const ALIAS: (&str, &str) = ("PUT", "/v1/aliases/");
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const COPY: &str = "col copy Article Copy --batch-size 10 --workers 1 --resume";
 
@@ -112,5 +113,34 @@ fn an_alias_is_not_switched_if_selected_ids_are_missing() {
             "{ended:#?}"
         );
         assert_eq!(world.store().aliases()["Current"], "Article");
+    }
+}
+
+#[test]
+fn a_block_that_is_lost_after_the_switch_makes_the_move_incomplete() {
+    let words = format!("{COPY} --block-writes --switch-alias Current --drain 1ms");
+    for (killed, code) in [
+        (None, 3),
+        (Some(Moment::After), 3),
+        (Some(Moment::Before), 0),
+    ] {
+        let world = World::with(10);
+        let store = world.store().clone();
+        store.add_alias("Current", "Article");
+        let restart = move || store.set_read_only("Article", false);
+        match killed {
+            Some(moment) => {
+                world.run_killed(&words, 1, ALIAS, moment);
+                restart();
+            }
+            None => world.at_request(1, ALIAS, restart),
+        }
+        let ended = world.run(&words).with(code);
+        assert_eq!(
+            ended.stderr.contains("may be only in the source"),
+            code == 3,
+            "{ended:#?}"
+        );
+        assert_eq!(world.store().aliases()["Current"], "Copy");
     }
 }

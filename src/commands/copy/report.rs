@@ -9,6 +9,7 @@ use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::request::{CATCH_UP, block_writes};
 use crate::commands::identity::replicas;
+use crate::commands::obligations::drain;
 use crate::commands::session::rejects;
 use crate::commands::session::rejects::SameReason;
 use crate::commands::target::FoundConflicts;
@@ -149,6 +150,12 @@ impl Member<'_> {
             };
             notes.push(format!(
                 "the alias was not changed, because the copy is incomplete; {remedy}"
+            ));
+            return Ok(Verdict::Incomplete);
+        }
+        if let Some(why) = drain::doubt(folder)?.filter(|_| facts.is_switched() == Some(true)) {
+            notes.push(format!(
+                "the last writes may be only in the source (`elysiactl col diff` finds them): {why}"
             ));
             return Ok(Verdict::Incomplete);
         }

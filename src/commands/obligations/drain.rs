@@ -9,10 +9,14 @@ use std::time::Duration;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::event::Event;
-use crate::journal::{JobFolder, Note};
+use crate::journal::{JobFolder, Note, Obligation};
+use crate::model::CollectionName;
+use crate::weaviate::Client;
 
 /// In the job's state: how long to wait before writes are allowed again, in milliseconds.
 const PENDING: Note<u64> = Note::named("pending drain");
+/// In the job's state: why a source may have accepted writes during the wait; empty if none did.
+const DOUBT: Note<String> = Note::named("doubt about drain");
 
 /// How long a server may still work on a write that it has received. `may_wait` is true if the write can wait for another
 /// node or for a vectorizer.
@@ -28,12 +32,19 @@ pub(in crate::commands) fn default_time(may_wait: bool, version: Option<(u32, u3
 /// Makes this run, or whichever allows writes again, wait first. Call it before an alias is switched.
 pub(in crate::commands) fn require(folder: &JobFolder, time: Duration) -> Result<()> {
     let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    folder.update_state(|state| PENDING.set(state, &millis))?;
+    folder.update_state(|state| {
+        PENDING.set(state, &millis);
+        DOUBT.set(state, &String::new());
+    })?;
     Ok(())
 }
 
-/// Waits if that is required, once for all collections of the job.
-pub(in crate::commands) async fn wait(session: &Session, folder: &JobFolder) -> Result<()> {
+/// Waits if that is required, once for all collections of the job. Then checks that they are still blocked.
+pub(in crate::commands) async fn wait(
+    session: &Session,
+    folder: &JobFolder,
+    source: &Client,
+) -> Result<()> {
     let time = Duration::from_millis(PENDING.of(&folder.state()?)?.unwrap_or(0));
     if time.is_zero() {
         return Ok(());
@@ -45,11 +56,56 @@ pub(in crate::commands) async fn wait(session: &Session, folder: &JobFolder) -> 
         )));
     }
     tokio::time::sleep(time).await;
-    if let Err(error) = require(folder, Duration::ZERO) {
+    let doubt = match unblocked(session, folder, source).await {
+Ok(found) => found.map(|name| format!("`{name}` accepted writes before the end of --drain, for example because the server was restarted")),
+// A failed check must not leave the source blocked.
+Err(error) => Some(format!("the source could not be checked at the end of --drain: {error}")),
+};
+    if let Some(doubt) = &doubt {
+        session.warn(doubt);
+    }
+    let recorded = folder.update_state(|state| {
+        PENDING.set(state, &0);
+        DOUBT.set(state, &doubt.unwrap_or_default());
+    });
+    if let Err(error) = recorded {
         // A full disk must not leave the source blocked.
         session.warn(&format!("cannot record the end of the wait: {error}"));
     }
     Ok(())
+}
+
+/// A collection in which a shard accepts writes although the job has blocked it.
+async fn unblocked(
+    session: &Session,
+    folder: &JobFolder,
+    source: &Client,
+) -> Result<Option<CollectionName>> {
+    let policy = session.first_contact();
+    for owed in folder.obligations()? {
+        let Obligation::BlockedWrites {
+            collection, shards, ..
+        } = owed
+        else {
+            continue;
+        };
+        let name = CollectionName::parse(&collection)?;
+        let states = policy
+            .run("check the shards", || source.shard_states(&name))
+            .await?;
+        if states
+            .iter()
+            .any(|it| it.status.accepts_writes() && shards.contains(&it.name))
+        {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
+/// Why a source may have stored writes that were meant for the target; `None` if it was blocked for the whole wait.
+pub(in crate::commands) fn doubt(folder: &JobFolder) -> Result<Option<String>> {
+    Ok(DOUBT.of(&folder.state()?)?.filter(|why| !why.is_empty()))
 }
 
 #[cfg(test)]

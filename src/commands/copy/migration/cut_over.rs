@@ -45,7 +45,7 @@ pub(in crate::commands::copy) async fn cut_over(
             .is_ok_and(|all| all.iter().all(CutOver::is_complete));
     if !stays {
         // Not counted as blocked time: applications already write to the target.
-        drain::wait(first.session, &first.target.folder).await?;
+        drain::wait(first.session, &first.target.folder, &first.source).await?;
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
