@@ -13,7 +13,6 @@ use crate::commands::identity::{
     record_source_move,
 };
 use crate::commands::obligations::blocked_writes;
-use crate::commands::obligations::definition::active;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::{Claimed, Session, Unfinished};
 use crate::commands::source::Inactive;
@@ -24,8 +23,7 @@ use crate::commands::{obligations, reconcile};
 use crate::error::Result;
 use crate::job::{Identity, Job, Member, Spec};
 use crate::journal::{JobFolder, Obligation, State};
-use crate::model::{Definition, Tenant};
-use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
+use crate::model::Definition;
 
 /// The unfinished job with the same source and target. Its source was recognised, or nothing was copied yet.
 pub(super) struct Earlier {
@@ -231,12 +229,7 @@ async fn holds_only_intended(
     if !policy.run("list tenants", look).await? {
         return Ok(false);
     }
-    let tenants = match found.has_tenants()? {
-        true => active(&policy.run("list tenants", || client.tenants(&name)).await?),
-        false => vec![Tenant::NONE],
-    };
-    let plan = ReadPlan::choose(client, found, Wanted::Keys)?;
-    let source = CollectionSource::new(client.clone(), name, tenants, plan);
+    let source = looked.target_keys(session, found).await?;
     let there = reconcile::first(&policy, &source, intended.len() + 1).await?;
     Ok(there.iter().all(|(key, _)| intended.contains(key)))
 }

@@ -9,6 +9,7 @@ use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::first;
 use crate::commands::lookup;
 use crate::commands::lookup::Found;
+use crate::commands::obligations::definition::active;
 use crate::commands::session::Session;
 use crate::commands::source::Seen;
 use crate::commands::target::{
@@ -18,7 +19,10 @@ use crate::commands::target::{
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::pipe::Selection;
-use crate::weaviate::{Client, Collection, Fitted, Role, with_names, without_references};
+use crate::weaviate::{
+    self, Client, Collection, CollectionSource, Fitted, ReadPlan, Role, with_names,
+    without_references,
+};
 
 /// Both servers and the definition of the source.
 pub(super) struct Ends {
@@ -163,6 +167,27 @@ impl Looked {
             }
             _ => Ok(()),
         }
+    }
+
+    /// The ids and times in the active tenants of the target, whose definition is `found`.
+    pub async fn target_keys(
+        &self,
+        session: &Session,
+        found: &Definition,
+    ) -> Result<CollectionSource> {
+        let (client, name) = (&self.ends.target, &self.request.name);
+        let policy = session.context().policy;
+        let tenants = match found.has_tenants()? {
+            true => active(&policy.run("list tenants", || client.tenants(name)).await?),
+            false => vec![Tenant::NONE],
+        };
+        let plan = ReadPlan::choose(client, found, weaviate::Wanted::Keys)?;
+        Ok(CollectionSource::new(
+            client.clone(),
+            name.clone(),
+            tenants,
+            plan,
+        ))
     }
 
     fn warn_of_partial_move(&self, session: &Session) {

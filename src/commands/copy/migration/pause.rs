@@ -10,7 +10,6 @@ use jiff::Timestamp;
 
 use crate::commands::copy::looked::Looked;
 use crate::commands::copy::request::{CATCH_UP, first};
-use crate::commands::obligations::definition::active;
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
 use crate::commands::target::Target;
@@ -18,8 +17,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::Bounds;
 use crate::journal::{Note, State};
-use crate::model::Tenant;
-use crate::weaviate::{Client, Collection, CollectionSource, ReadPlan, Wanted};
+use crate::weaviate::{Client, Collection};
 
 /// When the job was last running, by the target's clock, in Unix milliseconds.
 const RUNNING_AT: Note<i64> = Note::named("running at");
@@ -109,17 +107,8 @@ async fn count_written(session: &Session, looked: &Looked, since: i64) -> Result
     let Collection::Found(found) = &looked.there else {
         return Ok(0);
     };
-    let (client, name, policy) = (
-        &looked.ends.target,
-        &looked.request.name,
-        session.context().policy,
-    );
-    let tenants = match found.has_tenants()? {
-        true => active(&policy.run("list tenants", || client.tenants(name)).await?),
-        false => vec![Tenant::NONE],
-    };
-    let plan = ReadPlan::choose(client, found, Wanted::Keys)?;
-    let source = CollectionSource::new(client.clone(), name.clone(), tenants, plan);
+    let policy = session.context().policy;
+    let source = looked.target_keys(session, found).await?;
     let (mut keys, mut count) = (InOrder::of(&policy, &source, vec![Bounds::ALL_KEYS]), 0);
     while let Some((_, times)) = keys.next().await? {
         count += u64::from(times.updated > since);
