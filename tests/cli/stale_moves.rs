@@ -41,8 +41,8 @@ fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
         world.store().advance_clock(Duration::from_hours(1));
     }
     world.store().fill("Copy", 3, 4, 9);
-    for _ in 0..2 {
-        let ended = world.run(&words).with(8);
+    for flag in ["--dry-run", "", ""] {
+        let ended = world.run(&format!("{words} {flag}")).with(8);
         assert!(
             ended.stderr.contains("others have written 3 objects"),
             "{ended:#?}"

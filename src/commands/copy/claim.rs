@@ -162,10 +162,7 @@ pub(super) async fn claim(
             return restart(session, identity, group, (folder, &state)).await;
         }
         if let Fate::Continues = recognise_targets(session, group, (&folder, &state)).await? {
-            for (member, looked) in (0..).zip(group) {
-                alias::check_not_taken(&state, (member, &looked.request), looked.aliased.as_ref())?;
-            }
-            pause::check_targets_unused(session, group, &state).await?;
+            check_may_resume(session, group, &state).await?;
             folder.update_state(|state| note_requests(group, state))?;
             return session.resume_job(folder);
         }
@@ -175,6 +172,33 @@ pub(super) async fn claim(
         looked.existing(session).check().await?;
     }
     begin(session, identity, group, &[]).await
+}
+
+/// Refuses to continue a move if others have taken its alias or used its target.
+async fn check_may_resume(session: &Session, group: &[Looked], state: &State) -> Result<()> {
+    for (member, looked) in (0..).zip(group) {
+        alias::check_not_taken(state, (member, &looked.request), looked.aliased.as_ref())?;
+    }
+    pause::check_targets_unused(session, group, state).await
+}
+
+/// Refuses to delete targets that applications use.
+async fn check_may_restart(session: &Session, group: &[Looked], state: &State) -> Result<()> {
+    alias::check_not_switched(session, &first(group)?.ends.target, state).await?;
+    group.iter().try_for_each(Looked::check_not_in_use)
+}
+
+/// For a dry run: refuses an unfinished move that would undo the writes of applications, like the real run.
+pub(super) async fn check_earlier(
+    session: &Session,
+    identity: &Identity,
+    group: &[Looked],
+) -> Result<()> {
+    match (session.unfinished(identity)?, session.unfinished) {
+        (Some((_, state)), Unfinished::Resume) => check_may_resume(session, group, &state).await,
+        (Some((_, state)), Unfinished::Restart) => check_may_restart(session, group, &state).await,
+        _ => Ok(()),
+    }
 }
 
 fn note_requests(group: &[Looked], state: &mut State) {
@@ -242,8 +266,7 @@ async fn restart(
     (folder, state): (JobFolder, &State),
 ) -> Result<Claimed> {
     let target = &first(group)?.ends.target;
-    alias::check_not_switched(session, target, state).await?;
-    group.iter().try_for_each(Looked::check_not_in_use)?;
+    check_may_restart(session, group, state).await?;
     let owed = obligations::owed_at(&folder, target)?;
     let bare = remove_all(session, target, (&folder, state)).await?;
     let taken_over = match bare {

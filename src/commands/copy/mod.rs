@@ -33,7 +33,7 @@ use crate::model::CollectionName;
 use crate::sync::Mutex;
 use crate::weaviate::Connection;
 use already_done::answer_again;
-use claim::{claim, look_for_earlier};
+use claim::{check_earlier, claim, look_for_earlier};
 use looked::{Ends, Looked};
 use member::Member;
 use plan::plan;
@@ -166,6 +166,7 @@ async fn look_and_copy(
         for looked in &group {
             Box::pin(plan::dry_run::dry_run(session, &identity, looked, &group)).await?;
         }
+        Box::pin(check_earlier(session, &identity, &group)).await?;
         return Ok(Outcome::default());
     }
     if earlier.is_none()
