@@ -6,8 +6,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::entry::Entry;
-use super::small_file::{read_bytes, to_bytes};
 use crate::error::Result;
+use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{Storage, Swapped};
 
 /// The name of the file.

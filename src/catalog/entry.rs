@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::small_file::rfc3339;
 use crate::error::{Error, Kind, Result};
+use crate::storage::small_file::rfc3339;
 
 /// An archive at a destination, as its header and its table of contents describe it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

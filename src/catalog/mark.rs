@@ -3,9 +3,9 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::small_file::{read, rfc3339, to_bytes};
 use crate::error::Result;
 use crate::storage::Storage;
+use crate::storage::small_file::{read, rfc3339, to_bytes};
 
 /// A prune deletes an archive within this time after it has announced it. An older mark is left over from a killed one.
 pub(super) const STALE: SignedDuration = SignedDuration::from_mins(10);

@@ -16,7 +16,6 @@ mod mark;
 mod readers;
 mod removal;
 mod retention;
-mod small_file;
 mod verification;
 
 pub use cache::{FILE, cached, remember};

@@ -14,9 +14,9 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::mark::{STALE, is_there};
-use super::small_file::{read, rfc3339, to_bytes};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::Storage;
+use crate::storage::small_file::{read, rfc3339, to_bytes};
 
 /// How often a reader renews its file; much shorter than it is valid.
 const RENEWAL: Duration = Duration::from_hours(1);

@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::small_file::{read, rfc3339, to_bytes};
 use crate::error::Result;
 use crate::storage::Storage;
+use crate::storage::small_file::{read, rfc3339, to_bytes};
 
 /// When an archive was verified, and whether it was undamaged and complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

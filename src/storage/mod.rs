@@ -14,6 +14,7 @@ mod destination;
 mod hooked;
 mod local;
 mod remote;
+pub(crate) mod small_file;
 mod staging;
 
 pub use destination::{Destination, hurried, is_remote, open, open_for_group};

@@ -6,11 +6,12 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::archive::short_name;
-use crate::error::{Kind, Result};
+use crate::error::Result;
 use crate::job::JobId;
 use crate::journal::Holder;
 use crate::model::CollectionName;
 use crate::storage::Storage;
+use crate::storage::small_file::{read_bytes, rfc3339};
 
 /// No lease is longer.
 const LONGEST: u64 = 4 << 10;
@@ -115,13 +116,7 @@ pub(super) fn name(collection: &str, job: &str) -> String {
 
 /// The bytes of a small file; `None` if it is gone by now.
 pub(super) fn read(storage: &dyn Storage, key: &str) -> Result<Option<Vec<u8>>> {
-    // In one request, because its run may replace or delete it at any moment.
-    match storage.read_whole(key, LONGEST) {
-        Err(error) if error.kind() == Kind::NotFound => Ok(None),
-        // Too long for a lease of this version.
-        Err(error) if error.kind() == Kind::Difference => Ok(Some(Vec::new())),
-        bytes => bytes.map(Some),
-    }
+    read_bytes(storage, key, LONGEST)
 }
 
 /// Containers may share a host name but not processes, so this identifies the boot and the process namespace.
@@ -140,19 +135,6 @@ fn is_there(pid: u32) -> bool {
 pub(super) fn now() -> Timestamp {
     let now = Timestamp::now();
     Timestamp::from_second(now.as_second()).unwrap_or(now)
-}
-
-mod rfc3339 {
-    use jiff::Timestamp;
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
-
-    pub fn serialize<S: Serializer>(time: &Timestamp, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(time)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(text: D) -> Result<Timestamp, D::Error> {
-        String::deserialize(text)?.parse().map_err(D::Error::custom)
-    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@ use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 
 /// The bytes of a file; `None` if it does not exist, and none if it is longer than `limit`.
-pub(super) fn read_bytes(storage: &dyn Storage, key: &str, limit: u64) -> Result<Option<Vec<u8>>> {
+pub(crate) fn read_bytes(storage: &dyn Storage, key: &str, limit: u64) -> Result<Option<Vec<u8>>> {
+    // In one request, because another run may replace or delete it at any moment.
     match storage.read_whole(key, limit) {
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
         // Too long, or replaced by a shorter one while it was read.
@@ -17,21 +18,21 @@ pub(super) fn read_bytes(storage: &dyn Storage, key: &str, limit: u64) -> Result
 }
 
 /// The value of a file; `None` if it does not exist or this version cannot read it.
-pub(super) fn read<T: DeserializeOwned>(storage: &dyn Storage, key: &str) -> Result<Option<T>> {
+pub(crate) fn read<T: DeserializeOwned>(storage: &dyn Storage, key: &str) -> Result<Option<T>> {
     /// None of these files is longer.
     const LONGEST: u64 = 64 << 10;
     let bytes = read_bytes(storage, key, LONGEST)?;
     Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
 }
 
-pub(super) fn to_bytes(value: &impl Serialize) -> Result<Vec<u8>> {
+pub(crate) fn to_bytes(value: &impl Serialize) -> Result<Vec<u8>> {
     serde_json::to_vec(value).map_err(|cause| {
         Error::new(Kind::Failed, "cannot describe an archive as JSON").with_cause(cause)
     })
 }
 
 /// Times as RFC 3339, because people read these files.
-pub(super) mod rfc3339 {
+pub(crate) mod rfc3339 {
     use jiff::Timestamp;
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
