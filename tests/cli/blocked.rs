@@ -57,6 +57,8 @@ fn a_backup_whose_block_was_lost_is_not_called_exact() {
         ended.stderr.contains("not an exact point in time"),
         "{ended:#?}"
     );
+    let archive = std::fs::read_to_string(world.path().join(ended.path())).unwrap();
+    assert!(archive.contains("not an exact point in time"));
 }
 
 #[test]

@@ -229,6 +229,12 @@ pub(super) fn notes(
         ));
     }
     notes.extend(unlisted_aliases(facts));
+    notes.extend(
+        facts
+            .at_end()
+            .ok()
+            .and_then(|at_end| at_end.interrupted.clone()),
+    );
     if facts
         .at_end()
         .is_ok_and(|at_end| at_end.definition.is_some())

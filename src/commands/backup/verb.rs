@@ -106,20 +106,21 @@ impl Verb for Backup<'_> {
             ));
         }
         notes.extend(self.request.subset.sentences(job.tally.accepted));
-        let interrupted = facts.at_end()?.interrupted.clone();
+
         let left_out: Vec<String> = [
             unlisted_objects(compared),
             self.offloaded(),
             self.request
                 .subset
                 .missing_ids(job.tally, facts.distinct_ids),
-            interrupted,
         ]
         .into_iter()
         .flatten()
         .collect();
-        let is_whole =
-            job.tally.rejected == 0 && left_out.is_empty() && unlisted_aliases(facts).is_none();
+        let is_whole = job.tally.rejected == 0
+            && left_out.is_empty()
+            && unlisted_aliases(facts).is_none()
+            && facts.at_end()?.interrupted.is_none();
         notes.extend(left_out);
         let mut verdict = match (compared.census.lost, is_whole) {
             (0, true) => Verdict::Complete,
