@@ -5,5 +5,6 @@
 
 mod between;
 mod by_id;
+mod downtime;
 mod fixture;
 mod recreate;

@@ -1,8 +1,5 @@
 //! Clears that delete and re-create the collection.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
-
 use elysiactl::commands::{self, ClearInactive, ClearMethod};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, Settings, Store, When, sample_definition};
@@ -123,55 +120,6 @@ async fn an_offloaded_tenant_is_refused() {
         (fixture.store().count(NAME), fixture.jobs().len()),
         (OBJECTS, 0)
     );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_collection_created_during_the_downtime_is_never_deleted() {
-    for fixture in [
-        ClearFixture::plain().await,
-        ClearFixture::with_tenants().await,
-    ] {
-        fixture.once(DELETION, true, |store, _| {
-            let mut definition = sample_definition(NAME);
-            definition["description"] = "made by auto-schema".into();
-            store.create(&definition).unwrap();
-            store.fill(NAME, 3, 8, 77);
-        });
-        assert_eq!(fixture.kind().await, Kind::TargetRefused);
-        let theirs = fixture.store().dump(NAME);
-        assert_eq!(theirs.len(), 3);
-        for _ in 0..2 {
-            assert_eq!(fixture.kind().await, Kind::TargetRefused, "resumed");
-        }
-        // The old collection cannot be re-created next to the new one, and the only copy of its definition is kept.
-        fixture.cancel().await.unwrap_err();
-        assert!(fixture.store().dump(NAME) == theirs);
-        assert_eq!(fixture.sandbox.count(DELETION.0, DELETION.1), 1);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_equal_collection_created_during_the_downtime_is_kept_with_its_objects() {
-    let fixture = ClearFixture::plain().await;
-    fixture.once(DELETION, true, |store, _| store.fill(NAME, 3, 8, 77));
-    let outcome = fixture.clear().await.unwrap();
-    assert_eq!((outcome.exit_code, fixture.store().count(NAME)), (3, 3));
-    assert!(
-        outcome.notes[0].contains("3 objects created"),
-        "{outcome:?}"
-    );
-    assert_eq!(fixture.sandbox.count(DELETION.0, DELETION.1), 1);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_old_collection_is_recreated_after_the_new_one_is_deleted() {
-    let fixture = ClearFixture::with_tenants().await;
-    let shape = fixture.shape();
-    fixture.once(DELETION, true, |store, _| store.fill(NAME, 3, 8, 77));
-    assert_eq!(fixture.kind().await, Kind::TargetRefused);
-    fixture.store().restore(&Store::new().snapshot());
-    assert_eq!(fixture.clear().await.unwrap().exit_code, 0);
-    assert_eq!((fixture.shape(), fixture.store().count(NAME)), (shape, 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -378,77 +326,6 @@ async fn a_collection_that_is_written_all_the_time_is_deleted_if_that_is_asked_f
             assert_eq!(is_there, !delete_schema);
             assert!(!is_there || fixture.store().count(NAME) == 0);
         }
-    }
-}
-
-/// With auto-schema, the next write to a missing collection creates it with another definition.
-#[tokio::test(flavor = "multi_thread")]
-async fn the_collection_is_recreated_before_an_application_can_do_so() {
-    let mut fixture = ClearFixture::plain().await.by(ClearMethod::Recreate);
-    fixture.request.with_new = true;
-    let shape = fixture.shape();
-    fixture.once(DELETION, true, |store, _| {
-        // The application writes again before the reply to the deletion arrives.
-        let since = std::time::Instant::now();
-        while store.definition(NAME).is_none() && since.elapsed() < Duration::from_secs(5) {
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        let mut definition = sample_definition(NAME);
-        definition["description"] = "made by auto-schema".into();
-        let _ = store.create(&definition);
-        store.fill(NAME, 3, 8, 77);
-    });
-    let outcome = fixture.clear().await.unwrap();
-    assert_eq!(outcome.exit_code, 3, "{outcome:?}");
-    assert_eq!((fixture.shape(), fixture.store().count(NAME)), (shape, 3));
-}
-
-/// With `--with-new`, a collection that auto-schema creates between the deletion and the creation is deleted. Any other
-/// one is kept.
-#[tokio::test(flavor = "multi_thread")]
-async fn what_auto_schema_creates_during_the_downtime_is_deleted_if_new_objects_are() {
-    for is_generated in [true, false] {
-        let mut fixture = ClearFixture::plain().await.by(ClearMethod::Recreate);
-        fixture.request.with_new = true;
-        let shape = fixture.shape();
-        let (store, left) = (fixture.store().clone(), AtomicUsize::new(3));
-        // Other requests wait until the collection has its objects.
-        let creating = std::sync::Mutex::new(());
-        fixture.sandbox.on_request(move |request| {
-            let _creating = creating.lock().unwrap();
-            let is_creation = request.method == "POST" && request.path == "/v1/schema";
-            if is_creation && request.status.is_none() && store.definition(NAME).is_none() {
-                let take = |left: usize| left.checked_sub(1);
-                if left
-                    .fetch_update(Ordering::SeqCst, Ordering::SeqCst, take)
-                    .is_ok()
-                {
-                    let mut definition = sample_definition(NAME);
-                    definition["description"] = match is_generated {
-                        true => {
-                            "This property was generated by Weaviate's auto-schema feature on Tue"
-                                .into()
-                        }
-                        false => "made by an application".into(),
-                    };
-                    // Several requests come at the same time.
-                    let _ = store.create(&definition);
-                    store.fill(NAME, 3, 8, 77);
-                }
-            }
-        });
-        let outcome = fixture.clear().await;
-        if is_generated {
-            assert_eq!(outcome.unwrap().exit_code, 0);
-            assert_eq!((fixture.shape(), fixture.store().count(NAME)), (shape, 0));
-            continue;
-        }
-        let error = outcome.unwrap_err();
-        assert_eq!(error.kind(), Kind::TargetRefused, "{error}");
-        let address = fixture.sandbox.url();
-        let call = format!("DELETE {address}/v1/schema/{NAME}; then run `elysiactl jobs resume");
-        assert!(error.hint().unwrap().contains(&call), "{error:?}");
-        assert_eq!(fixture.store().count(NAME), 3);
     }
 }
 
