@@ -29,7 +29,8 @@ fn a_backup_killed_at_each_write_to_the_store_is_resumed_and_leaves_nothing_over
     }
 }
 
-/// Each fault hits one request in ten, drawn from a seed, and an object that was just put is not found at first.
+/// One request in ten fails, drawn from a seed, and an object that was just put is not found at first. Time-outs are
+/// rarer, because each takes a second.
 fn failing(seed: u64) -> impl Fn(&Method, &str) -> Option<StoreFault> {
     const FAULTS: [StoreFault; 5] = [
         StoreFault::SlowDown,
@@ -46,6 +47,9 @@ fn failing(seed: u64) -> impl Fn(&Method, &str) -> Option<StoreFault> {
         }
         if matches!(*method, Method::GET | Method::HEAD) && new.remove(path) && draws.bool() {
             return Some(StoreFault::NotFound);
+        }
+        if draws.u8(..100) == 0 {
+            return Some(StoreFault::Silence);
         }
         let fault = FAULTS[draws.usize(..FAULTS.len())];
         // An answer without a body has no half.
@@ -73,7 +77,9 @@ fn complete(desk: &Desk, words: &str, draws: &mut fastrand::Rng) -> Ended {
 fn a_backup_and_a_restore_complete_while_the_store_fails_and_they_are_killed() {
     let seeds = std::env::var("ELYSIACTL_TEST_SEEDS").map_or(3, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
-        let (desk, mut draws) = (Desk::with(230), fastrand::Rng::with_seed(seed));
+        let (mut desk, mut draws) = (Desk::with(230), fastrand::Rng::with_seed(seed));
+        desk.variables
+            .push(("AWS_TIMEOUT".to_owned(), "1s".to_owned()));
         let format = ["jsonl", "parquet"][seed as usize % 2];
         let backup = format!("{BACKUP} --format {format}");
         let archive = complete(&desk, &backup, &mut draws).path();
