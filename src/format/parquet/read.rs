@@ -27,8 +27,8 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Visit, Walk};
 
-/// The size of a decoded batch of objects, in bytes.
-const BATCH: u64 = 1 << 20;
+/// The size of a decoded batch of objects, in bytes. The allocator reuses the memory of small batches better.
+const BATCH: u64 = 128 << 10;
 
 /// Reads the objects of one part in order.
 pub struct PartReader {
