@@ -152,15 +152,16 @@ impl<S: Source, K: Sink> Shared<S, K> {
             return;
         }
         let lane = (page_bytes * K::PAGES_PER_LANE).max(1);
-        let affordable = page_size::in_flight(&self.context.tuning)
-            .div_ceil(lane)
-            .max(1);
-        let most = self.max_workers;
-        self.workers.store(affordable.min(most), Ordering::Relaxed);
-        // Pages of usual size may cost a worker, too, and a higher --max-memory would not change that.
-        let is_unusual = page_bytes > page_size::PAGE_BYTES
-            || page_size::is_limited_by_memory(&self.context.tuning);
-        if affordable < most && is_unusual && !self.is_reported.swap(true, Ordering::Relaxed) {
+        let (tuning, most) = (&self.context.tuning, self.max_workers);
+        // Pages of usual size cost no worker: the limit for pages is only a quarter of --max-memory.
+        let is_usual =
+            page_bytes <= page_size::PAGE_BYTES && !page_size::is_limited_by_memory(tuning);
+        let affordable = match is_usual {
+            true => most,
+            false => page_size::in_flight(tuning).div_ceil(lane).clamp(1, most),
+        };
+        self.workers.store(affordable, Ordering::Relaxed);
+        if affordable < most && !self.is_reported.swap(true, Ordering::Relaxed) {
             self.context.reporter.event(&Event::Warning(&format!(
                 "using {affordable} instead of {most} workers to stay within --max-memory, because the objects are large"
             )));

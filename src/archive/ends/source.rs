@@ -210,7 +210,7 @@ impl Source for ArchiveSource {
         };
         let first = frame + u64::from(*ordinal > 0);
         let left = to.saturating_sub(first);
-        Ok((left >= 4).then(|| Cursor::At {
+        Ok((left >= 2).then(|| Cursor::At {
             frame: first + left / 2,
             ordinal: 0,
         }))
