@@ -17,6 +17,7 @@ mod data;
 mod formats;
 mod measure;
 mod ours;
+mod reads;
 mod references;
 mod table;
 mod wire;
@@ -56,7 +57,7 @@ struct Args {
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, formats, restores, codecs, ids, load, index, references (comma-separated)
+    /// What to measure: read, backups, formats, restores, codecs, ids, load, index, references (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',
@@ -204,6 +205,9 @@ impl Run {
             if wants("read") {
                 self.read(table);
             }
+            if wants("backups") {
+                self.save_in_turns(table);
+            }
             if wants("formats") {
                 self.save_by_format(table);
             }
@@ -239,98 +243,6 @@ impl Run {
         }
         self.clear(table);
         Ok(())
-    }
-
-    fn read(&self, table: &mut Table) {
-        let rows: [(&str, &[&str], &str, f64); 8] = [
-            (
-                "D1 discard, 4 lanes",
-                &["discard", "BenchD1", "4", "1000"],
-                "",
-                0.0,
-            ),
-            (
-                "D1 backup jsonl zstd",
-                &["backup", "BenchD1", "jsonl/zstd", "-", "journal"],
-                "D1 discard, 4 lanes",
-                0.62,
-            ),
-            (
-                "D1 backup jsonl zstd, no journal",
-                &["backup", "BenchD1", "jsonl/zstd", "-", "none"],
-                "D1 backup jsonl zstd",
-                0.0,
-            ),
-            (
-                "D1 backup json plain",
-                &["backup", "BenchD1", "json/none", "-", "journal"],
-                "D1 discard, 4 lanes",
-                0.42,
-            ),
-            (
-                "D1 discard, 1 lane",
-                &["discard", "BenchD1", "1", "1000"],
-                "",
-                0.0,
-            ),
-            (
-                "D1 backup jsonl zstd, 1 worker",
-                &["backup", "BenchD1", "jsonl/zstd", "1", "journal"],
-                "D1 discard, 1 lane",
-                0.88,
-            ),
-            (
-                "D2 discard, 4 lanes",
-                &["discard", "BenchD2", "4", "500"],
-                "",
-                0.0,
-            ),
-            (
-                "D2 backup jsonl zstd",
-                &["backup", "BenchD2", "jsonl/zstd", "-", "journal"],
-                "D2 discard, 4 lanes",
-                0.55,
-            ),
-        ];
-        for (name, words, ceiling, goal) in rows {
-            table.add(name, ceiling, goal, self.server.measure(words));
-        }
-        // `views` is a random 32-bit number.
-        let words = [
-            "select",
-            "BenchD1",
-            "views < 42949673",
-            &self.args.d1.to_string(),
-        ];
-        table.add(
-            "D1 backup --where, 1 % selected",
-            "D1 backup jsonl zstd",
-            0.0,
-            self.server.measure(&words),
-        );
-    }
-
-    fn clustered_ids(&self, table: &mut Table) {
-        for (name, collection) in [
-            ("random ids, backup jsonl zstd", "BenchD1"),
-            ("sequential ids, backup jsonl zstd", "BenchSeq"),
-            ("UUIDv7 of one second, backup jsonl zstd", "BenchSecond"),
-        ] {
-            let measured =
-                self.server
-                    .measure(&["backup", collection, "jsonl/zstd", "-", "journal"]);
-            let against = if collection == "BenchD1" {
-                ""
-            } else {
-                "random ids, backup jsonl zstd"
-            };
-            table.add(
-                name,
-                against,
-                if against.is_empty() { 0.0 } else { 0.85 },
-                measured,
-            );
-        }
     }
 
     /// Loads, and deletes by id, each in both ways; the one way's objects are deleted the other way.

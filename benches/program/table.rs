@@ -46,14 +46,19 @@ impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "| | objects/s | seconds | of its ceiling | goal | client CPU s per 100 K | peak MB | MB on disk |"
+            "| | objects/s | range | seconds | of its ceiling | goal | client CPU s per 100 K | peak MB | MB on disk |"
         )?;
-        writeln!(f, "|---|---|---|---|---|---|---|---|")?;
+        writeln!(f, "|---|---|---|---|---|---|---|---|---|")?;
         for row in &self.0 {
             let share = self
                 .rate(&row.against)
                 .map(|ceiling| row.median(Measured::rate) / ceiling);
             let share = share.map_or("–".to_owned(), |share| format!("{share:.2}"));
+            let rates = || row.rounds.iter().map(Measured::rate);
+            let (slowest, fastest) = (
+                rates().fold(f64::INFINITY, f64::min),
+                rates().fold(0.0, f64::max),
+            );
             let goal = if row.goal > 0.0 {
                 format!("{:.2}", row.goal)
             } else {
@@ -61,7 +66,7 @@ impl fmt::Display for Table {
             };
             writeln!(
                 f,
-                "| {} | {:.0} | {:.2} | {share} | {goal} | {:.2} | {:.0} | {:.0} |",
+                "| {} | {:.0} | {slowest:.0} to {fastest:.0} | {:.2} | {share} | {goal} | {:.2} | {:.0} | {:.0} |",
                 row.name,
                 row.median(Measured::rate),
                 row.median(|measured| measured.seconds),
