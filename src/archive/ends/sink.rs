@@ -29,7 +29,8 @@ impl Default for SinkOptions {
     fn default() -> Self {
         SinkOptions {
             with_digest: true,
-            part_bytes: 4 << 20,
+            // The last page adds up to two megabytes, and each worker of a restore holds a whole part.
+            part_bytes: 3_000_000,
         }
     }
 }

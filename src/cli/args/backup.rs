@@ -117,7 +117,7 @@ pub struct BackupArgs {
     #[arg(long, value_name = "LABEL")]
     pub cluster_label: Option<String>,
     /// Size of the files in a folder archive; each worker holds one in memory
-    #[arg(long, value_name = "SIZE", default_value = "4MB", value_parser = values::size)]
+    #[arg(long, value_name = "SIZE", default_value = "3MB", value_parser = values::size)]
     pub part_size: u64,
     /// Let the group of the files read the archive: modes 0640 and 0750 instead of 0600 and 0700
     #[arg(long)]
