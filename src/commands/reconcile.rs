@@ -324,8 +324,19 @@ pub(super) struct InOrder<'a, S: Source> {
 
 impl<'a, S: Source> InOrder<'a, S> {
     pub fn of(policy: &Policy, source: &'a S, bounds: Vec<Bounds>) -> Self {
+        InOrder::in_pages_of(None, policy, source, bounds)
+    }
+
+    /// With at most this number of keys in a page; `None` for the usual size.
+    pub fn in_pages_of(
+        keys: Option<u32>,
+        policy: &Policy,
+        source: &'a S,
+        bounds: Vec<Bounds>,
+    ) -> Self {
+        let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
         InOrder {
-            pages: Pages::of(policy, "compare ids", source, bounds, PAGE),
+            pages: Pages::of(policy, "compare ids", source, bounds, most),
             page: Vec::new().into_iter(),
         }
     }

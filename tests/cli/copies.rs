@@ -1,6 +1,7 @@
 //! `col copy` on the command line: to another name and another server, killed and resumed, and with a source that changes.
 
 use std::io::{Read, Write};
+use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition, sample_id};
 use serde_json::json;
@@ -313,4 +314,35 @@ fn an_alias_is_moved_to_the_copy() {
         .run("col copy Article Copy --switch-alias Current")
         .with(0);
     assert_eq!(world.store().aliases()["Current"], "Copy");
+}
+
+#[test]
+fn a_change_at_either_end_is_noticed_although_the_counts_are_equal() {
+    for (method, name, code, words) in [
+        ("PUT", "Article", 3, "not up to date in the target: 1"),
+        ("DELETE", "Article", 3, "only in the target: 1"),
+        ("DELETE", "Copy", 13, "missing in the target: 1"),
+    ] {
+        let world = World::with(120);
+        world.store().advance_clock(Duration::from_hours(1));
+        let id = world.store().dump("Article")[3].id;
+        let running = world.start_held(
+            "col copy Article Copy --batch-size 20 --workers 1",
+            3,
+            BATCH,
+        );
+        let object = json!({"class": name, "id": id, "properties": {"title": "new"}, "vector": [1, 2, 3, 4]});
+        request(
+            &world,
+            method,
+            &format!("/v1/objects/{name}/{id}"),
+            &object.to_string(),
+        );
+        if method == "DELETE" {
+            world.store().fill(name, 1, 4, 7);
+        }
+        world.sandbox.faults().clear();
+        let ended = running.wait().with(code);
+        assert!(ended.stderr.contains(words), "{ended:#?}");
+    }
 }

@@ -242,10 +242,13 @@ impl Comparison {
     /// All differences, found while both ends are read.
     pub fn differences(&self) -> Differences<'_> {
         let all = || vec![Bounds::ALL_KEYS];
+        // A server that was just written to sorts its memory for each page, so large pages are faster. Only the source has
+        // shown how large the objects are.
+        let keys = self.source.keys.keys_at_once();
         Differences {
             of: self,
-            source: InOrder::of(&self.policy, &self.source.keys, all()),
-            target: InOrder::of(&self.policy, &self.target.keys, all()),
+            source: InOrder::in_pages_of(keys, &self.policy, &self.source.keys, all()),
+            target: InOrder::in_pages_of(keys, &self.policy, &self.target.keys, all()),
             ours: None,
             theirs: None,
             has_begun: false,

@@ -90,7 +90,7 @@ impl CollectionSource {
 
     /// The maximum number of keys in a page if only keys are read, because large pages are cheap then. The server
     /// still loads the objects into its memory, so the limit depends on their size.
-    pub(in crate::weaviate) fn keys_at_once(&self) -> Option<u32> {
+    pub fn keys_at_once(&self) -> Option<u32> {
         const MAX_KEYS: usize = 10_000;
         const LEAST: usize = 100;
         const OBJECT_BYTES: usize = 64 << 20;
