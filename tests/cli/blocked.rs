@@ -110,7 +110,7 @@ fn a_clear_that_is_killed_at_any_point_continues_or_can_be_cancelled() {
     }
 }
 
-fn with_tenants() -> World {
+pub fn with_tenants() -> World {
     let world = World::over(Settings::default(), Store::new());
     let mut definition = sample_definition("Article");
     definition["multiTenancyConfig"] = json!({"enabled": true, "autoTenantCreation": true});

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use elysiactl::sandbox::Activity;
 use support::program::{Moment, World};
 
 const SHARDS: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
@@ -142,5 +143,27 @@ fn a_block_that_is_lost_after_the_switch_makes_the_move_incomplete() {
             "{ended:#?}"
         );
         assert_eq!(world.store().aliases()["Current"], "Copy");
+    }
+}
+
+#[test]
+fn a_tenant_that_is_created_or_deactivated_after_the_switch_makes_the_move_incomplete() {
+    for tenant in ["new", "amber"] {
+        let world = crate::blocked::with_tenants();
+        let store = world.store().clone();
+        store.add_alias("Current", "Article");
+        world.at_request(1, ALIAS, move || match tenant {
+            "new" => store.add_tenant("Article", tenant, Activity::Hot),
+            _ => store.set_activity("Article", tenant, Activity::Cold),
+        });
+        let ended = world
+            .run(&format!(
+                "{COPY} --block-writes --switch-alias Current --drain 1ms"
+            ))
+            .with(3);
+        assert!(
+            ended.stderr.contains(&format!("shard `{tenant}`")),
+            "{ended:#?}"
+        );
     }
 }

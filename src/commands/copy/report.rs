@@ -124,16 +124,18 @@ impl Member<'_> {
                 grouped(done.passes.iter().map(|pass| pass.deleted).sum())
             ));
         }
+        let stays = folder.obligations()?.iter().any(Obligation::may_stay);
+        let doubt = drain::doubt(folder)?.filter(|_| facts.is_switched() == Some(true));
         if let Some(done) = facts.cut_over_done().filter(|done| done.blocked_ms > 0) {
             let time = humantime::format_duration(Duration::from_millis(done.blocked_ms));
             let name = &self.request.collection;
             notes.push(format!("writes to `{name}` were refused for {time}"));
-            if done.is_switched == Some(true) && done.drain_ms > 0 {
+            if done.is_switched == Some(true) && done.drain_ms > 0 && !stays && doubt.is_none() {
                 let time = humantime::format_duration(Duration::from_millis(done.drain_ms));
                 notes.push(format!("writes that name `{name}` instead of the alias had to wait {time} longer (--drain)"));
             }
         }
-        if folder.obligations()?.iter().any(Obligation::may_stay) {
+        if stays {
             notes.push(format!(
                 "`{}` still refuses writes because of --leave-blocked; run `elysiactl jobs cancel {}` to allow them",
                 self.request.collection,
@@ -143,7 +145,7 @@ impl Member<'_> {
         if facts.is_switched() == Some(false) {
             let remedy = match facts.changes()?.removed {
                 _ if !self.lost_anyway(job, facts)?.is_empty() => {
-                    "another copy would lack the same, so change the selection or switch the alias yourself"
+                    "check what was left out, then copy again or switch the alias yourself"
                 }
                 0 => "stop the writes to the source and copy again with --merge",
                 _ => "a merge deletes nothing, so copy to a new collection with --block-writes",
@@ -153,7 +155,7 @@ impl Member<'_> {
             ));
             return Ok(Verdict::Incomplete);
         }
-        if let Some(why) = drain::doubt(folder)?.filter(|_| facts.is_switched() == Some(true)) {
+        if let Some(why) = doubt {
             notes.push(format!(
                 "the last writes may be only in the source (`elysiactl col diff` finds them): {why}"
             ));

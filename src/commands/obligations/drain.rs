@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::event::Event;
 use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::CollectionName;
-use crate::weaviate::Client;
+use crate::weaviate::{Client, ShardState, ShardStatus};
 
 /// In the job's state: how long to wait before writes are allowed again, in milliseconds.
 const PENDING: Note<u64> = Note::named("pending drain");
@@ -56,11 +56,15 @@ pub(in crate::commands) async fn wait(
         )));
     }
     tokio::time::sleep(time).await;
-    let doubt = match unblocked(session, folder, source).await {
-Ok(found) => found.map(|name| format!("`{name}` accepted writes before the end of --drain, for example because the server was restarted")),
-// A failed check must not leave the source blocked.
-Err(error) => Some(format!("the source could not be checked at the end of --drain: {error}")),
-};
+    // A failed check must not leave the source blocked.
+    let failed = |error| {
+        Some(format!(
+            "the source could not be checked at the end of --drain: {error}"
+        ))
+    };
+    let doubt = find_lost_block(session, folder, source)
+        .await
+        .unwrap_or_else(failed);
     if let Some(doubt) = &doubt {
         session.warn(doubt);
     }
@@ -75,12 +79,12 @@ Err(error) => Some(format!("the source could not be checked at the end of --drai
     Ok(())
 }
 
-/// A collection in which a shard accepts writes although the job has blocked it.
-async fn unblocked(
+/// Describes a shard that accepts writes, or that the job has blocked and that was deactivated since.
+async fn find_lost_block(
     session: &Session,
     folder: &JobFolder,
     source: &Client,
-) -> Result<Option<CollectionName>> {
+) -> Result<Option<String>> {
     let policy = session.first_contact();
     for owed in folder.obligations()? {
         let Obligation::BlockedWrites {
@@ -93,11 +97,15 @@ async fn unblocked(
         let states = policy
             .run("check the shards", || source.shard_states(&name))
             .await?;
-        if states
-            .iter()
-            .any(|it| it.status.accepts_writes() && shards.contains(&it.name))
-        {
-            return Ok(Some(name));
+        let is_lost = |shard: &&ShardState| {
+            shard.status.accepts_writes()
+                || shard.status != ShardStatus::ReadOnly && shards.contains(&shard.name)
+        };
+        if let Some(shard) = states.iter().find(is_lost) {
+            return Ok(Some(format!(
+                "shard `{}` of `{name}` was not blocked at the end of --drain, for example because the server was restarted",
+                shard.name
+            )));
         }
     }
     Ok(None)
