@@ -346,7 +346,8 @@ pub(super) fn cannot_undo(state: &State, folder: &JobFolder, why: &str) -> Error
         ),
     )
     .with_kept(format!("the changes are listed in `{}`", path.display()))
-    .with_hint(
-        "pass --moved if you know that it is the same collection, or that it no longer exists",
-    )
+    .with_hint(format!(
+        "pass --moved if you know that it is the same collection; if it no longer exists, run `elysiactl jobs cancel {} --moved`",
+        state.job
+    ))
 }

@@ -167,3 +167,24 @@ fn a_tenant_that_is_created_or_deactivated_after_the_switch_makes_the_move_incom
         );
     }
 }
+
+#[test]
+fn cancel_says_whether_applications_use_the_target() {
+    for (moment, words) in [
+        (Moment::Before, "partly copied"),
+        (Moment::After, "`Copy` is kept and in use"),
+    ] {
+        let world = World::with(10);
+        world.store().add_alias("Current", "Article");
+        world.run_killed(
+            &format!("{COPY} --block-writes --switch-alias Current --drain 1ms"),
+            1,
+            ALIAS,
+            moment,
+        );
+        let ended = world
+            .run(&format!("jobs cancel {}", world.unfinished().unwrap()))
+            .with(0);
+        assert!(ended.stderr.contains(words), "{ended:#?}");
+    }
+}

@@ -12,6 +12,7 @@ use crate::commands::session::{Outcome, Session};
 use crate::commands::target::cancel_targets;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
+use crate::model::CollectionName;
 use crate::weaviate::{Client, Connection, Role};
 
 /// Continues an unfinished copy with its recorded settings. A merge that the user has not confirmed is refused.
@@ -62,13 +63,16 @@ pub async fn cancel_copy(
             alias::check_not_switched(session, &target, &state).await?;
         }
         obligations::put_back(session, (&folder, &state), &source).await?;
-        cancel_targets(
-            session,
-            &target,
-            (&folder, &state),
-            (remove_target, "copied"),
-        )
-        .await?;
+        // A job can be cancelled although its target cannot be reached.
+        let switched = alias::find_switched(session, &target, &state).await;
+        let kept = |name: &CollectionName| match &switched {
+            Ok(None) => format!("the partly copied collection `{name}` is kept"),
+            Ok(Some((alias, _))) => {
+                format!("`{name}` is kept and in use: alias `{alias}` was switched")
+            }
+            Err(error) => format!("`{name}` is kept and may be in use: {error}"),
+        };
+        cancel_targets(session, &target, (&folder, &state), (remove_target, kept)).await?;
     }
     forget(Arc::new(folder), &state, |folder| {
         remove(session, folder, &state)

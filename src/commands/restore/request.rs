@@ -270,7 +270,9 @@ pub(in crate::commands) async fn cancel(
             session,
             &client,
             (&folder, state),
-            (remove_target, "restored"),
+            (remove_target, |name: &CollectionName| {
+                format!("the partly restored collection `{name}` is kept")
+            }),
         )
         .await?;
     }

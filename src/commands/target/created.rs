@@ -122,19 +122,19 @@ impl Created {
     }
 }
 
-/// `jobs cancel`: restores the settings of the targets. Those that the job created are removed on request. `written`
-/// tells what the job did, such as "copied".
+/// `jobs cancel`: restores the settings of the targets. Those that the job created are removed on request. `kept`
+/// describes a collection that stays.
 pub(in crate::commands) async fn cancel_targets(
     session: &Session,
     client: &Client,
     (folder, state): (&JobFolder, &State),
-    (remove, written): (bool, &str),
+    (remove, kept): (bool, impl Fn(&CollectionName) -> String),
 ) -> Result<()> {
     let all = Created::all(folder, state)?;
     match remove {
         true => remove_created(session, client, &all, state).await?,
         false => all.iter().for_each(|Created { name, .. }| {
-            let note = format!("the partly {written} collection `{name}` is kept");
+            let note = kept(name);
             session.reporter.event(&Event::Note(&note));
         }),
     }

@@ -69,13 +69,13 @@ pub(in crate::commands::copy) fn check_not_taken(
 .with_hint(format!("applications may have written to `{third}`; to give up this move, run `elysiactl jobs cancel {job}`")))
 }
 
-/// Refuses to delete or overwrite the targets of a job that has switched an alias.
-pub(in crate::commands::copy) async fn check_not_switched(
+/// The first alias of the job that already leads to its target, with that target.
+pub(in crate::commands::copy) async fn find_switched(
     session: &Session,
     client: &Client,
     state: &State,
-) -> Result<()> {
-    let (policy, job) = (session.context().policy, &state.job);
+) -> Result<Option<(String, CollectionName)>> {
+    let policy = session.first_contact();
     for (member, target) in (0..).zip(state.spec.identity.targets()) {
         let Some(alias) = ALIAS.of_member(member).of(state)? else {
             continue;
@@ -85,10 +85,23 @@ pub(in crate::commands::copy) async fn check_not_switched(
             .run("find the alias", || client.alias_target(&name))
             .await?;
         if let Some(target) = found.filter(|found| found.as_str() == target) {
-            return Err(in_use(&alias, &target).with_hint(format!(
-                "run `elysiactl jobs resume {job}` to finish the move, or `elysiactl jobs cancel {job}` to keep everything as it is"
-            )));
+            return Ok(Some((alias, target)));
         }
     }
-    Ok(())
+    Ok(None)
+}
+
+/// Refuses to delete or overwrite the targets of a job that has switched an alias.
+pub(in crate::commands::copy) async fn check_not_switched(
+    session: &Session,
+    client: &Client,
+    state: &State,
+) -> Result<()> {
+    let Some((alias, target)) = find_switched(session, client, state).await? else {
+        return Ok(());
+    };
+    let job = &state.job;
+    Err(in_use(&alias, &target).with_hint(format!(
+        "run `elysiactl jobs resume {job}` to finish the move, or `elysiactl jobs cancel {job}` to keep everything as it is"
+    )))
 }
