@@ -128,6 +128,8 @@ fn another_source_or_target_with_the_same_name_is_never_taken_for_that_of_the_jo
     // The last number is the exit code for another source, the one before it for another target.
     for (way, target_code, source_code) in [
         ("COPY --resume", 8, 8),
+        ("COPY --resume --dry-run", 8, 8),
+        ("COPY --restart --dry-run", 8, 0),
         ("jobs resume JOB", 8, 8),
         ("COPY --restart --force", 8, 0),
         ("jobs cancel JOB", 0, 0),

@@ -10,7 +10,7 @@ use crate::commands::copy::{CopyRequest, request};
 use crate::commands::identity::{Continue, Marks};
 use crate::commands::identity::{
     Same, as_source, ask, ask_activating, check_address, is_vouched_for, may_continue, note_source,
-    record_source_move,
+    record_source_move, refused,
 };
 use crate::commands::obligations::blocked_writes;
 use crate::commands::session::notes::SERVER_TIME;
@@ -23,7 +23,8 @@ use crate::commands::{obligations, reconcile};
 use crate::error::Result;
 use crate::job::{Identity, Job, Member, Spec};
 use crate::journal::{JobFolder, Obligation, State};
-use crate::model::Definition;
+use crate::model::{CollectionName, Definition};
+use crate::weaviate::{Client, Collection};
 
 /// The unfinished job with the same source and target. Its source was recognised, or nothing was copied yet.
 pub(super) struct Earlier {
@@ -188,16 +189,46 @@ async fn check_may_restart(session: &Session, group: &[Looked], state: &State) -
     group.iter().try_for_each(Looked::check_not_in_use)
 }
 
-/// For a dry run: refuses an unfinished move that would undo the writes of applications, like the real run.
+/// For a dry run: refuses, like the real run, an unfinished job whose collections were replaced or are in use.
 pub(super) async fn check_earlier(
     session: &Session,
     identity: &Identity,
     group: &[Looked],
 ) -> Result<()> {
-    match (session.unfinished(identity)?, session.unfinished) {
-        (Some((_, state)), Unfinished::Resume) => check_may_resume(session, group, &state).await,
-        (Some((_, state)), Unfinished::Restart) => check_may_restart(session, group, &state).await,
+    let Some((folder, state)) = session.unfinished(identity)? else {
+        return Ok(());
+    };
+    let (policy, is_continued) = (
+        session.context().policy,
+        session.unfinished == Unfinished::Resume,
+    );
+    let check = async |client: &Client, name: &CollectionName, marks: Marks| match ask(
+        &policy, client, name, &marks,
+    )
+    .await?
+    {
+        Same::No(why) if marks.know_anything() => Err(refused(&state, &why)),
         _ => Ok(()),
+    };
+    for Looked {
+        request,
+        ends,
+        there,
+        ..
+    } in group
+    {
+        let (source, target) = (&request.collection, &request.name);
+        if is_continued {
+            check(&ends.source, source, Marks::of_source(&folder, source)?).await?;
+        }
+        // A restart deletes the target that the job has created.
+        if is_continued || !state.spec.identity.merge && matches!(there, Collection::Found(_)) {
+            check(&ends.target, target, Marks::read(&folder, &state, target)?).await?;
+        }
+    }
+    match is_continued {
+        true => check_may_resume(session, group, &state).await,
+        false => check_may_restart(session, group, &state).await,
     }
 }
 

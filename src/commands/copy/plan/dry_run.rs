@@ -60,7 +60,9 @@ async fn decide(
     check_estimate(looked)?;
     looked.check(session, group).await?;
     if session.check_unfinished(identity, &looked.ends.target)? {
-        return Ok(None);
+        return Ok(Some(
+            "not counted: an unfinished job writes to this collection".to_owned(),
+        ));
     }
     looked.check_not_in_use()?;
     check_cost(looked)?;
