@@ -77,9 +77,18 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             // The rate counts the objects that are read.
             report_with(async { work.await.map(|_| objects) }, Some(&output)).await;
         }
-        ("copy", [source]) => {
+        ("copy", [source, url, grpc]) => {
+            let from = Server {
+                url: (*url).to_owned(),
+                grpc: (*grpc).to_owned(),
+            };
             let session = ours::session(folder.path(), None, true)?;
-            report(ours::copy(&session, &connection, source, collection)).await;
+            report(ours::copy(
+                &session,
+                (&from.connection(), source),
+                (&connection, collection),
+            ))
+            .await;
         }
         ("restore", [archive]) => {
             let session = ours::session(folder.path(), None, true)?;

@@ -5,7 +5,7 @@ use elysiactl::archive::Format;
 use elysiactl::format::Codec;
 
 use crate::table::Table;
-use crate::{Failure, Run, set};
+use crate::{Failure, Run, Server, set};
 
 const FORMATS: [Format; 3] = [Format::Json, Format::Jsonl, Format::Parquet];
 
@@ -63,8 +63,28 @@ impl Run {
         let restores =
             [Format::Jsonl, Format::Parquet].map(|format| Write::Restore(format, Codec::Zstd));
         let writes = [&restores[..], &[Write::Copy]].concat();
-        self.write_in_turns(table, &set("BenchD1", self.args.d1, 384), writes, round)
-            .await
+        self.write_in_turns(
+            table,
+            &self.server,
+            &set("BenchD1", self.args.d1, 384),
+            writes,
+            round,
+        )
+        .await
+    }
+
+    /// Only the copy and its ceiling, at another server if there is one.
+    pub async fn copy_in_turns(&self, table: &mut Table, round: usize) -> Result<(), Failure> {
+        let other = self
+            .args
+            .target_url
+            .clone()
+            .zip(self.args.target_grpc.clone());
+        let target = other.map_or_else(|| self.server.clone(), |(url, grpc)| Server { url, grpc });
+        let source = set("BenchD1", self.args.d1, 384);
+        self.write_in_turns(table, &target, &source, vec![Write::Copy], round)
+            .await?;
+        target.drop_collection("BenchCopy").await
     }
 
     /// Restores of both sets from every format and compression.
@@ -75,7 +95,7 @@ impl Run {
         ] {
             let writes =
                 FORMATS.map(|format| Codec::ALL.map(|codec| Write::Restore(format, codec)));
-            self.write_in_turns(table, &source, writes.concat(), round)
+            self.write_in_turns(table, &self.server, &source, writes.concat(), round)
                 .await?;
         }
         Ok(())
@@ -86,20 +106,27 @@ impl Run {
     async fn write_in_turns(
         &self,
         table: &mut Table,
+        target: &Server,
         source: &DataSet,
         mut writes: Vec<Write>,
         round: usize,
     ) -> Result<(), Failure> {
-        let name = source.collection.trim_start_matches("Bench");
+        let place = if target.url == self.server.url {
+            ""
+        } else {
+            " at another server:"
+        };
+        let name = source.collection.trim_start_matches("Bench").to_owned() + place;
         let ceiling = format!("{name} load, index skipped, encoded before");
         writes.insert(0, Write::Load);
         let turn = (round - 1) % writes.len();
         writes.rotate_left(turn);
         for write in writes {
-            self.drop_collection("BenchCopy").await?;
+            target.drop_collection("BenchCopy").await?;
             match write {
                 Write::Load => {
-                    self.create(&set("BenchCopy", source.objects, source.dimensions))
+                    target
+                        .create(&set("BenchCopy", source.objects, source.dimensions))
                         .await?;
                     let words = [
                         "load",
@@ -107,19 +134,23 @@ impl Run {
                         &source.objects.to_string(),
                         &source.dimensions.to_string(),
                     ];
-                    table.add(&ceiling, "", 0.0, self.server.measure(&words));
+                    table.add(&ceiling, "", 0.0, target.measure(&words));
                 }
                 Write::Restore(format, codec) => {
                     let archive = self.archive(&source.collection, (format, codec)).await?;
                     let words = ["restore", "BenchCopy", archive.to_str().unwrap_or_default()];
                     let row = format!("{name} restore {}/{}", format.name(), codec.name());
-                    table.add(&row, &ceiling, 0.92, self.server.measure(&words));
+                    table.add(&row, &ceiling, 0.92, target.measure(&words));
                     archive.parent().map(std::fs::remove_dir_all).transpose()?;
                 }
                 Write::Copy => {
-                    let measured = self
-                        .server
-                        .measure(&["copy", "BenchCopy", &source.collection]);
+                    let measured = target.measure(&[
+                        "copy",
+                        "BenchCopy",
+                        &source.collection,
+                        &self.server.url,
+                        &self.server.grpc,
+                    ]);
                     table.add(&format!("{name} copy"), &ceiling, 0.95, measured);
                 }
             }

@@ -45,6 +45,12 @@ struct Args {
     /// The server's gRPC address
     #[arg(long)]
     grpc: Option<String>,
+    /// The REST address of another server that `copies` copies to
+    #[arg(long, requires = "target_grpc")]
+    target_url: Option<String>,
+    /// The gRPC address of that server
+    #[arg(long, requires = "target_url")]
+    target_grpc: Option<String>,
     /// Times that each thing is measured
     #[arg(long, default_value_t = 3)]
     rounds: usize,
@@ -57,7 +63,7 @@ struct Args {
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, backups, formats, restores, codecs, ids, load, index, references (comma-separated)
+    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, references (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',
@@ -98,6 +104,20 @@ impl Server {
             .reach_grpc(client.meta().await?.grpc_max_message_size)
             .await?;
         Ok(Arc::new(client))
+    }
+
+    async fn create(&self, set: &DataSet) -> Result<(), Failure> {
+        self.drop_collection(&set.collection).await?;
+        self.client().await?.create(&set.definition()).await?;
+        Ok(())
+    }
+
+    async fn drop_collection(&self, name: &str) -> Result<(), Failure> {
+        Ok(self
+            .client()
+            .await?
+            .delete(&CollectionName::parse(name)?)
+            .await?)
     }
 
     /// Runs a measurement in a process of its own.
@@ -221,6 +241,9 @@ impl Run {
             if wants("restores") {
                 self.restore_by_format(table, round).await?;
             }
+            if wants("copies") {
+                self.copy_in_turns(table, round).await?;
+            }
             if wants("codecs") {
                 self.restore_by_codec(table, round).await?;
             }
@@ -258,8 +281,8 @@ impl Run {
         let archive = self.archive(from, JSON_LINES).await?;
         let archive = archive.to_str().unwrap_or_default();
         let ceiling = format!("load, {what}, encoded before");
-        self.create(&set(by_hand, self.args.d1, 384)).await?;
-        self.drop_collection(by_us).await?;
+        self.server.create(&set(by_hand, self.args.d1, 384)).await?;
+        self.server.drop_collection(by_us).await?;
         let load = || self.server.measure(&["load", by_hand, &objects, "384"]);
         let restore = || self.server.measure(&["restore", by_us, archive]);
         // Whoever comes second meets a server that still sorts what the first has written: they take turns.
@@ -286,7 +309,7 @@ impl Run {
             has_index: true,
             ..set("BenchIndexLoad", objects, 384)
         };
-        self.create(&source).await?;
+        self.server.create(&source).await?;
         let words = ["load", "BenchIndexLoad", &objects.to_string(), "384"];
         table.add(
             "load, indexed, encoded before",
@@ -295,7 +318,7 @@ impl Run {
             self.server.measure(&words),
         );
         let archive = self.archive("BenchIndexLoad", JSON_LINES).await?;
-        self.drop_collection("BenchIndexCopy").await?;
+        self.server.drop_collection("BenchIndexCopy").await?;
         let words = [
             "restore",
             "BenchIndexCopy",
@@ -342,19 +365,9 @@ impl Run {
         Ok(entries.find(visible).ok_or("the backup left no archive")?)
     }
 
-    async fn create(&self, set: &DataSet) -> Result<(), Failure> {
-        self.drop_collection(&set.collection).await?;
-        self.server
-            .client()
-            .await?
-            .create(&set.definition())
-            .await?;
-        Ok(())
-    }
-
     async fn load(&self, set: &DataSet) -> Result<(), Failure> {
         eprintln!("loading {} objects into {}", set.objects, set.collection);
-        self.create(set).await?;
+        self.server.create(set).await?;
         let client = self.server.client().await?;
         ceiling::send(
             client.clone(),
@@ -375,18 +388,9 @@ impl Run {
         Ok(())
     }
 
-    async fn drop_collection(&self, name: &str) -> Result<(), Failure> {
-        Ok(self
-            .server
-            .client()
-            .await?
-            .delete(&CollectionName::parse(name)?)
-            .await?)
-    }
-
     async fn clean_up(&self) -> Result<(), Failure> {
         for name in COLLECTIONS {
-            self.drop_collection(name).await?;
+            self.server.drop_collection(name).await?;
         }
         Ok(())
     }

@@ -120,8 +120,12 @@ pub async fn restore(
     Ok(outcome.tally.accepted)
 }
 
-pub async fn copy(session: &Session, server: &Connection, from: &str, to: &str) -> Result<u64> {
-    let mut request = support::copy_request(server, server, to);
+pub async fn copy(
+    session: &Session,
+    (source, from): (&Connection, &str),
+    (target, to): (&Connection, &str),
+) -> Result<u64> {
+    let mut request = support::copy_request(source, target, to);
     request.collection = CollectionName::parse(from)?;
     let outcome = commands::copy(session, &request).await?;
     assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);

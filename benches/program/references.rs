@@ -43,7 +43,7 @@ impl Run {
                 _ => (collection, "merge"),
             };
             if merge == "new" {
-                self.drop_collection(into).await?;
+                self.server.drop_collection(into).await?;
             }
             let words = ["refer", into, archive, &count, merge];
             let ours = self.server.measure(&words);
