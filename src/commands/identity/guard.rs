@@ -10,6 +10,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
+use tokio::sync::RwLock;
 
 use super::{Doubt, Marks, Same, Witness, look};
 use crate::error::{Error, Kind, Result};
@@ -30,6 +31,8 @@ pub(in crate::commands) struct Guard {
     name: CollectionName,
     folder: Arc<JobFolder>,
     known: Mutex<Known>,
+    /// See [`Recognise::writes`].
+    writes: RwLock<()>,
 }
 
 struct Known {
@@ -81,6 +84,7 @@ impl Guard {
             name,
             folder,
             known: Mutex::new(known),
+            writes: RwLock::default(),
         }
     }
 
@@ -105,10 +109,15 @@ impl Guard {
         known.marks.save(&self.folder)
     }
 
-    /// Checks once, without retries.
+    /// Checks without retries.
     pub async fn look(&self) -> Result<Same> {
-        let marks = self.marks();
-        look(&self.client, &self.name, &marks).await
+        let same = look(&self.client, &self.name, &self.marks()).await?;
+        if !matches!(same, Same::Unknown(Doubt::NotFound(..))) {
+            return Ok(same);
+        }
+        // Another lane may have rewritten the witnesses without having recorded their new times yet.
+        let _no_writes = self.writes.write().await;
+        look(&self.client, &self.name, &self.marks()).await
     }
 
     /// Refuses if the collection is a different one, or can no longer be identified.
@@ -269,7 +278,62 @@ impl Recognise for Guard {
         false
     }
 
+    fn writes(&self) -> &RwLock<()> {
+        &self.writes
+    }
+
     fn wrote(&self, keys: Vec<Key>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move { self.read_back(&keys).await })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::{Identity, JobKind, Spec, Tuning};
+    use crate::journal::{StateDir, StoreKind};
+    use crate::model::ObjectId;
+    use crate::sandbox::{Sandbox, Settings, sample_id};
+    use crate::weaviate::Role;
+
+    #[tokio::test]
+    async fn a_check_waits_for_the_lane_that_rewrites_the_only_witness() {
+        let sandbox = Sandbox::start(Settings::default()).await.unwrap();
+        let upsert = || {
+            sandbox.store().advance_clock(Duration::from_secs(1));
+            sandbox.store().fill("Article", 1, 2, 1);
+        };
+        let state = tempfile::tempdir().unwrap();
+        let spec = Spec {
+            identity: Identity::of(JobKind::Restore, "/a", "Article"),
+            tuning: Tuning::default(),
+        };
+        let jobs = StateDir::open(state.path()).unwrap();
+        let guard = Guard::with(
+            Arc::new(Client::new(&sandbox.connection(), Role::Target).unwrap()),
+            CollectionName::parse("Article").unwrap(),
+            Arc::new(jobs.create(&spec, StoreKind::File).unwrap()),
+            Marks::default(),
+        );
+        let keys = [Key::of(ObjectId(sample_id("Article", 1, 0).into_bytes()))];
+        upsert();
+        guard.read_back(&keys).await.unwrap();
+
+        let writing = guard.writes().read().await;
+        upsert();
+        let lane = async {
+            // No further writer is admitted once the check waits.
+            while guard.writes().try_read().is_ok() {
+                tokio::task::yield_now().await;
+            }
+            guard.read_back(&keys).await.unwrap();
+            drop(writing);
+            Ok(())
+        };
+        tokio::try_join!(guard.check(), lane).unwrap();
+
+        upsert();
+        let by_others = guard.check().await.unwrap_err();
+        assert_eq!(by_others.kind(), Kind::Mismatch);
     }
 }

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use futures_util::future::BoxFuture;
+use tokio::sync::RwLock;
 
 use crate::error::{Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key};
@@ -77,6 +78,10 @@ pub trait Recognise: Send + Sync {
 
     /// True if one of these objects is used to recognise the collection. Writing it changes what it is recognised by.
     fn knows_any(&self, keys: &mut dyn Iterator<Item = &Key>) -> bool;
+
+    /// A writer holds this lock shared from its first request until [`Recognise::wrote`] returns, and starts no check
+    /// in that time. A check that holds it exclusively cannot mistake the job's own writes for those of others.
+    fn writes(&self) -> &RwLock<()>;
 
     /// Reports objects that the job has just written.
     fn wrote(&self, keys: Vec<Key>) -> BoxFuture<'_, Result<()>>;

@@ -359,6 +359,7 @@ impl Sink for CollectionSink {
             self.identity.distrust();
         }
         self.identity.check_if_stale().await?;
+        let _writing = self.identity.writes().read().await;
         let settled = match self.prove_grpc(batch).await {
             Ok(()) => self.settle(batch).await,
             failed => failed,

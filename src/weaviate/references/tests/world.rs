@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
+use tokio::sync::RwLock;
 
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Lane};
@@ -40,6 +41,11 @@ impl Recognise for Known {
 
     fn knows_any(&self, _: &mut dyn Iterator<Item = &Key>) -> bool {
         false
+    }
+
+    fn writes(&self) -> &RwLock<()> {
+        static UNUSED: RwLock<()> = RwLock::const_new(());
+        &UNUSED
     }
 
     fn wrote(&self, _: Vec<Key>) -> BoxFuture<'_, Result<()>> {
