@@ -6,9 +6,12 @@
 )]
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use elysiactl::error::Kind;
 use elysiactl::journal::StoreKind;
-use elysiactl::sandbox::{Activity, Sandbox, Store, sample_definition};
+use elysiactl::sandbox::{Activity, Fault, Rule, Sandbox, Store, When, sample_definition};
+use elysiactl::weaviate::Transport;
 use serde_json::{Value, json};
 
 use crate::clears::in_order;
@@ -82,6 +85,29 @@ async fn migrations_have_the_same_result(definition: Value, store: StoreKind, wo
         pictures.len()
     );
     assert!(pictures.len() >= LEAST_PICTURES, "{}", pictures.len());
+}
+
+/// The second run writes the first batch again, which changes the creation times that identify the target.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_of_tenants_that_is_stopped_twice_in_its_first_batch_finishes() {
+    let scene = Scene::new(Deed::Copy, File, 1).over(Transport::Rest);
+    let (_, pictures) = scene.photographed(&server(&with_tenants()).await).await;
+    let applied = pictures.iter().find(|it| it.moment.starts_with("Applied"));
+    let sandbox = scene.put_back(applied.unwrap()).await;
+    sandbox.store().advance_clock(Duration::from_secs(1));
+    let lost = Rule::new(
+        "POST",
+        "/v1/batch/objects",
+        When::Nth(1..=1),
+        Fault::ResetAfter,
+    );
+    sandbox.faults().add(lost);
+    let stopped = scene.run_silently(&sandbox.connection()).await.unwrap_err();
+    assert_eq!(stopped.kind(), Kind::Mismatch, "{stopped}");
+
+    let outcome = scene.run_silently(&sandbox.connection()).await.unwrap();
+    assert_eq!(outcome.exit_code, 0);
+    assert!(sandbox.store().dump(COLLECTION) == sandbox.store().dump("Copy"));
 }
 
 macro_rules! every_crash_of_a {

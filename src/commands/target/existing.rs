@@ -129,7 +129,7 @@ impl Existing<'_> {
         holds_nothing_of_others: impl AsyncFnOnce(&Definition) -> Result<bool>,
     ) -> Result<Fate> {
         let (session, client, name) = (self.session, self.client, self.name);
-        let marks = Marks::read(folder, state, name)?;
+        let mut marks = Marks::read(folder, state, name)?;
         let found = match self.there {
             Collection::Found(found) => found,
             // The job has not created the collection yet.
@@ -173,6 +173,9 @@ impl Existing<'_> {
             }
             Continue::PlanAgain => match holds_nothing_of_others(found).await? {
                 true => {
+                    // A run that was killed while it repeated its first batch has left outdated witnesses.
+                    marks.witnesses.clear();
+                    marks.save(folder)?;
                     record_move(session, folder, state, client, name, &same).await?;
                     Ok(Fate::Continues)
                 }
