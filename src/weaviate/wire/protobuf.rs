@@ -208,13 +208,18 @@ impl Add for Vec<u8> {
 
     fn add_message<T>(&mut self, field: u32, fill: impl FnOnce(&mut Vec<u8>) -> T) -> T {
         self.tag(field, 2);
+        // The length precedes the message but is known only afterwards. One byte is enough for most messages.
+        self.push(0);
         let begin = self.len();
         let filled = fill(self);
-        // The length precedes the message but is known only now. Inserting it moves few bytes.
         let length = self.len() - begin;
-        self.varint(length as u64);
-        let digits = self.len() - begin - length;
-        self[begin..].rotate_right(digits);
+        self[begin - 1] = length as u8;
+        if length >= 0x80 {
+            self[begin - 1] |= 0x80;
+            self.varint(length as u64 >> 7);
+            let digits = self.len() - begin - length;
+            self[begin..].rotate_right(digits);
+        }
         filled
     }
 }
