@@ -123,6 +123,8 @@ impl Run {
         writes.rotate_left(turn);
         for write in writes {
             target.drop_collection("BenchCopy").await?;
+            // The server frees the files and the memory of a collection after its reply.
+            tokio::time::sleep(std::time::Duration::from_secs(self.settle.min(3))).await;
             match write {
                 Write::Load => {
                     target
