@@ -16,6 +16,7 @@ use super::{
 use crate::error::Result;
 use crate::format::Codec;
 use crate::model::{Definition, PropertyType};
+use crate::pipe::Buffers;
 
 /// The type of the column for a property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +67,8 @@ pub struct Columns {
     pub(super) property_places: HashMap<String, usize>,
     pub(super) vector_places: HashMap<String, usize>,
     pub(super) settings: WriterProperties,
+    /// For the vectors of open row groups.
+    pub(super) buffers: Buffers,
 }
 
 impl Columns {
@@ -78,6 +81,7 @@ impl Columns {
             property_places: HashMap::default(),
             vector_places: HashMap::default(),
             settings: WriterProperties::default(),
+            buffers: Buffers::default(),
         };
         let mut fields = fixed_fields();
         let mut exact = Vec::new();

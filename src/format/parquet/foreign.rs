@@ -111,7 +111,7 @@ impl ForeignReader {
             None => roles(&columns, names)?,
         };
         let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;
-        let rows = batch_rows(&metadata, count);
+        let rows = batch_rows(&metadata, count, 0);
         Ok(ForeignReader {
             tenant: note("tenant").filter(|_| collection.is_some()),
             batches: guarded(|| file.with_batch_size(rows).build())?,

@@ -19,6 +19,7 @@
 mod any_value;
 mod columns;
 mod extra;
+mod file;
 mod fill;
 mod foreign;
 mod numbers;
@@ -28,6 +29,7 @@ mod scalars;
 mod show;
 #[cfg(test)]
 mod tests;
+mod vector_pages;
 mod write;
 
 pub use columns::Columns;

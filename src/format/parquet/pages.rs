@@ -57,13 +57,18 @@ fn decoded_size(header: &[u8]) -> Option<i64> {
 
 /// A number of variable length, its sign in the lowest bit, and what follows it.
 fn number(bytes: &[u8]) -> Option<(i64, &[u8])> {
+    varint(bytes).map(|(bits, rest)| ((bits >> 1) ^ -(bits & 1), rest))
+}
+
+/// A number of variable length without a sign, and what follows it.
+pub(super) fn varint(bytes: &[u8]) -> Option<(i64, &[u8])> {
     let end = bytes.iter().take(9).position(|byte| byte & 0x80 == 0)?;
     let (digits, rest) = bytes.split_at_checked(end + 1)?;
     let bits = digits
         .iter()
         .rev()
         .fold(0_i64, |sum, byte| sum << 7 | i64::from(byte & 0x7f));
-    Some(((bits >> 1) ^ -(bits & 1), rest))
+    Some((bits, rest))
 }
 
 #[cfg(test)]

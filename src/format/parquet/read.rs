@@ -10,29 +10,38 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::types::TimestampMillisecondType;
 use arrow_array::{Array, ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray};
+use arrow_schema::Schema;
 use bytes::Bytes;
+use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder};
 use parquet::file::metadata::{KeyValue, ParquetMetaData};
 use serde::Deserialize;
 
+use super::columns;
 use super::extra::{Extra, show_vector};
 use super::numbers::NumberStyle;
 use super::pages::CheckedPages;
 use super::show::{ShownProperty, ShownVectors, text_column};
+use super::vector_pages::slice_vectors;
 use super::{
     CREATED, EXACT, EXTRA, FIXED, ID, NAMED_VECTOR, NOTE, PROPERTY, TENANT, UPDATED, VECTOR,
     VERSION, unreadable,
 };
 use crate::error::{Error, Kind, Result};
 use crate::model::{Key, ObjectId, Tenant, Times};
-use crate::pipe::{Visit, Walk};
+use crate::pipe::{Vector, Visit, Walk};
 
 /// The size of a decoded batch of objects, in bytes. The allocator reuses the memory of small batches better.
 const BATCH: u64 = 128 << 10;
 
+/// The vectors of larger parts are copied, because a slice keeps the whole part in memory.
+const MAX_SLICED_PART: usize = 8 << 20;
+
 /// Reads the objects of one part in order.
 pub struct PartReader {
     batches: ParquetRecordBatchReader,
+    /// The columns that `batches` leaves out.
+    sliced: Vec<SlicedColumn>,
     numbers: NumberStyle,
     current: Option<(Arc<Batch>, usize)>,
 }
@@ -40,13 +49,23 @@ pub struct PartReader {
 impl PartReader {
     /// Reads the footer of a part.
     pub fn open(part: Bytes) -> Result<Self> {
-        let file = guarded(|| ParquetRecordBatchReaderBuilder::try_new(CheckedPages(part)))?;
+        let file =
+            guarded(|| ParquetRecordBatchReaderBuilder::try_new(CheckedPages(part.clone())))?;
         let metadata = file.metadata().clone();
         let numbers = note(&metadata)?;
         let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;
-        let rows = batch_rows(&metadata, count);
+        let sliced =
+            guarded(|| Ok::<_, Error>(SlicedColumn::all(&part, &metadata, file.schema())))?;
+        let decoded = (0..file.parquet_schema().num_columns())
+            .filter(|leaf| sliced.iter().all(|column| column.leaf != *leaf));
+        let decoded = ProjectionMask::leaves(file.parquet_schema(), decoded);
+        let sliced_bytes = sliced
+            .iter()
+            .map(|column| bytes_in(column.vectors.as_slice()));
+        let rows = batch_rows(&metadata, count, sliced_bytes.sum());
         Ok(PartReader {
-            batches: guarded(|| file.with_batch_size(rows).build())?,
+            batches: guarded(|| file.with_projection(decoded).with_batch_size(rows).build())?,
+            sliced,
             numbers,
             current: None,
         })
@@ -94,10 +113,80 @@ impl PartReader {
                 return Ok(None);
             };
             if batch.num_rows() > 0 {
-                self.current = Some((Arc::new(Batch::read(&batch, self.numbers)?), 0));
+                let batch = Batch::read(&batch, &mut self.sliced, self.numbers)?;
+                self.current = Some((Arc::new(batch), 0));
             }
         }
         Ok(self.current.clone())
+    }
+}
+
+/// A column whose vectors are used where they lie in the part.
+struct SlicedColumn {
+    leaf: usize,
+    /// The name of the vector.
+    name: Option<String>,
+    /// One for each row that was not read yet.
+    vectors: std::vec::IntoIter<Bytes>,
+}
+
+impl SlicedColumn {
+    fn all(part: &Bytes, metadata: &ParquetMetaData, schema: &Schema) -> Vec<Self> {
+        if part.len() > MAX_SLICED_PART {
+            return Vec::new();
+        }
+        let (leaves, single) = (
+            metadata.file_metadata().schema_descr(),
+            columns::vectors(false),
+        );
+        let column = |leaf| {
+            let field = schema.fields().get(leaves.get_column_root_idx(leaf));
+            let name = match field
+                .filter(|field| *field.data_type() == single)?
+                .name()
+                .as_str()
+            {
+                VECTOR => None,
+                other => Some(other.strip_prefix(NAMED_VECTOR)?.to_owned()),
+            };
+            let vectors = slice_vectors(part, metadata, leaf)?.into_iter();
+            Some(SlicedColumn {
+                leaf,
+                name,
+                vectors,
+            })
+        };
+        (0..leaves.num_columns()).filter_map(column).collect()
+    }
+
+    fn take(&mut self, rows: usize) -> Result<Vec<Bytes>> {
+        match self.vectors.len() >= rows {
+            true => Ok(self.vectors.by_ref().take(rows).collect()),
+            false => Err(unreadable("the columns differ in length")),
+        }
+    }
+}
+
+fn bytes_in(vectors: &[Bytes]) -> usize {
+    vectors.iter().map(Bytes::len).sum()
+}
+
+/// One vector column of a batch.
+enum Vectors {
+    Sliced(Vec<Bytes>),
+    Decoded(Box<ShownVectors>),
+}
+
+impl Vectors {
+    fn decoded(column: &ArrayRef) -> Result<Self> {
+        Ok(Vectors::Decoded(Box::new(ShownVectors::of(column)?)))
+    }
+
+    fn vector(&self, row: usize) -> Result<Option<Vector<'_>>> {
+        match self {
+            Vectors::Sliced(vectors) => Ok(Some(Vector::Single(&vectors[row]))),
+            Vectors::Decoded(vectors) => vectors.vector(row),
+        }
     }
 }
 
@@ -111,13 +200,13 @@ pub(super) fn guarded<T, E: std::fmt::Display>(
     }
 }
 
-/// The number of objects in a batch, estimated from their average size.
-pub(super) fn batch_rows(metadata: &ParquetMetaData, count: u64) -> usize {
+/// The number of objects in a batch, estimated from their average size. `skipped` bytes of the file are not decoded.
+pub(super) fn batch_rows(metadata: &ParquetMetaData, count: u64, skipped: usize) -> usize {
     let groups = metadata.row_groups().iter();
     let bytes: u64 = groups
         .map(|group| u64::try_from(group.total_byte_size()).unwrap_or(0))
         .fold(0, u64::saturating_add);
-    let average = (bytes / count.max(1)).max(1);
+    let average = (bytes.saturating_sub(skipped as u64) / count.max(1)).max(1);
     (BATCH / average).clamp(1, 8192) as usize
 }
 
@@ -154,14 +243,18 @@ struct Batch {
     /// Sorted by name.
     properties: Vec<(String, ShownProperty)>,
     /// Sorted by name, the unnamed vector first.
-    vectors: Vec<(Option<String>, ShownVectors)>,
+    vectors: Vec<(Option<String>, Vectors)>,
     extra: StringArray,
     numbers: NumberStyle,
     row_bytes: usize,
 }
 
 impl Batch {
-    fn read(batch: &RecordBatch, numbers: NumberStyle) -> Result<Self> {
+    fn read(
+        batch: &RecordBatch,
+        sliced: &mut [SlicedColumn],
+        numbers: NumberStyle,
+    ) -> Result<Self> {
         let column = |name: &str| {
             let column = batch.column_by_name(name);
             column.ok_or_else(|| unreadable(format_args!("there is no column `{name}`")))
@@ -171,14 +264,20 @@ impl Batch {
         for (field, values) in schema.fields().iter().zip(batch.columns()) {
             let name = field.name().as_str();
             if name == VECTOR {
-                vectors.push((None, ShownVectors::of(values)?));
+                vectors.push((None, Vectors::decoded(values)?));
             } else if let Some(name) = name.strip_prefix(NAMED_VECTOR) {
-                vectors.push((Some(name.to_owned()), ShownVectors::of(values)?));
+                vectors.push((Some(name.to_owned()), Vectors::decoded(values)?));
             } else if !FIXED.contains(&name) && !name.starts_with(EXACT) {
                 let name = name.strip_prefix(PROPERTY).unwrap_or(name);
                 let exact = batch.column_by_name(&format!("{EXACT}{name}"));
                 properties.push((name.to_owned(), ShownProperty::of(values, exact)?));
             }
+        }
+        let mut bytes = batch.get_array_memory_size();
+        for column in sliced {
+            let slices = column.take(batch.num_rows())?;
+            bytes += bytes_in(&slices);
+            vectors.push((column.name.clone(), Vectors::Sliced(slices)));
         }
         properties.sort_by(|one, two| one.0.cmp(&two.0));
         vectors.sort_by(|one, two| one.0.cmp(&two.0));
@@ -190,7 +289,7 @@ impl Batch {
             vectors,
             extra: text_column(column(EXTRA)?)?,
             numbers,
-            row_bytes: (batch.get_array_memory_size() / batch.num_rows().max(1)).max(1),
+            row_bytes: (bytes / batch.num_rows().max(1)).max(1),
         })
     }
 

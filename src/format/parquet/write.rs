@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, RecordBatch, TimestampMillisecondArray};
-use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::KeyValue;
 use serde_json::json;
 
 use super::columns::Columns;
+use super::file::FileWriter;
 use super::fill::{PropertyColumn, TextColumn, VectorColumn};
 use super::numbers::NumberStyle;
 use super::scalars::{Pieces, UTC, again_as_long};
@@ -24,15 +24,13 @@ use crate::pipe::{Vector, Visit, check_length, decode_vector};
 /// The number of collected bytes at which values are encoded. With larger chunks and pages, the allocator keeps returning
 /// memory to the system, and a backup takes a tenth longer.
 const CHUNK: usize = 128 << 10;
-/// The number of encoded bytes at which a row group is closed.
-const ROW_GROUP: usize = 2 << 20;
 /// The estimated size of an object besides its values: id, times and nulls.
 const ROW_BYTES: usize = 64;
 
 /// Writes objects as the Parquet file of one part, and then of the next ones.
 pub struct PartWriter {
     columns: Arc<Columns>,
-    file: Option<ArrowWriter<Vec<u8>>>,
+    file: Option<FileWriter>,
     /// The bytes of the finished part.
     stored: Vec<u8>,
     /// The reused memory of the previous part.
@@ -79,9 +77,7 @@ impl PartWriter {
 
     /// The approximate size of the part in bytes if it ended now.
     pub fn size(&self) -> usize {
-        let file = self.file.as_ref();
-        let encoded = file.map_or(0, |file| file.bytes_written() + file.in_progress_size());
-        encoded + self.bytes
+        self.file.as_ref().map_or(0, FileWriter::size) + self.bytes
     }
 
     /// Completes the file and returns its bytes. It may be called again. A part without objects has the same columns.
@@ -89,12 +85,8 @@ impl PartWriter {
         if self.stored.is_empty() {
             self.encode()?;
             let note = json!({"version": VERSION, "numbers": self.numbers.name()});
-            let mut file = match self.file.take() {
-                Some(file) => file,
-                None => self.new_file()?,
-            };
-            file.append_key_value_metadata(KeyValue::new(NOTE.to_owned(), note.to_string()));
-            self.stored = file.into_inner().map_err(unwritable)?;
+            let note = KeyValue::new(NOTE.to_owned(), note.to_string());
+            self.stored = self.take_file()?.finish(note).map_err(unwritable)?;
         }
         Ok(&self.stored)
     }
@@ -109,10 +101,12 @@ impl PartWriter {
         (self.room, self.numbers) = (stored, NumberStyle::default());
     }
 
-    fn new_file(&mut self) -> Result<ArrowWriter<Vec<u8>>> {
-        let room = std::mem::take(&mut self.room);
-        let (schema, settings) = (self.columns.schema.clone(), self.columns.settings.clone());
-        ArrowWriter::try_new(room, schema, Some(settings)).map_err(unwritable)
+    /// The file of this part; a new one if nothing was encoded yet.
+    fn take_file(&mut self) -> Result<FileWriter> {
+        if let Some(file) = self.file.take() {
+            return Ok(file);
+        }
+        FileWriter::new(self.columns.clone(), std::mem::take(&mut self.room)).map_err(unwritable)
     }
 
     /// Encodes the collected objects.
@@ -120,18 +114,12 @@ impl PartWriter {
         if self.rows == 0 {
             return Ok(());
         }
-        let mut file = match self.file.take() {
-            Some(file) => file,
-            None => self.new_file()?,
-        };
+        let mut file = self.take_file()?;
         let arrays = self.arrays()?;
         let batch =
             RecordBatch::try_new(self.columns.schema.clone(), arrays).map_err(unwritable)?;
         (self.rows, self.bytes) = (0, 0);
         file.write(&batch).map_err(unwritable)?;
-        if file.in_progress_size() >= ROW_GROUP {
-            file.flush().map_err(unwritable)?;
-        }
         self.file = Some(file);
         Ok(())
     }

@@ -1,0 +1,293 @@
+//! Writes and reads the pages of `list<float32>` columns, one vector at a time.
+//!
+//! Parquet stores a repetition level and a definition level for each number of a list. The general code of the
+//! library handles them one by one, although a whole vector needs only two runs of equal levels. The pages here are
+//! ordinary data pages of version 1: two lists of run-length encoded levels, then the plain numbers. See
+//! <https://parquet.apache.org/docs/file-format/data-pages/>. Any other page is left to the library.
+
+use std::sync::Arc;
+
+use arrow_array::ListArray;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Float32Type;
+use bytes::Bytes;
+use parquet::basic::{Compression, Encoding};
+use parquet::column::page::{CompressedPage, Page, PageWriter};
+use parquet::column::writer::ColumnCloseResult;
+use parquet::errors::Result;
+use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
+use parquet::file::serialized_reader::SerializedPageReader;
+use parquet::file::writer::{SerializedPageWriter, SerializedRowGroupWriter, TrackedWrite};
+use parquet::schema::types::ColumnDescPtr;
+
+use super::pages::varint;
+use crate::pipe::Buffer;
+
+/// The repetition level of the first entry of a row.
+const NEW_ROW: u8 = 0;
+/// The repetition level of all other entries.
+const SAME_ROW: u8 = 1;
+/// The definition level of a row without a vector.
+const NULL: u8 = 0;
+/// The definition level of a number.
+const NUMBER: u8 = 2;
+
+/// The pages of one vector column in a row group.
+pub(super) struct VectorChunk {
+    column: ColumnDescPtr,
+    pages: Buffer,
+    rows: u64,
+    /// One for each number and for each row without a vector.
+    entries: i64,
+}
+
+impl VectorChunk {
+    /// Collects its pages in the empty buffer `pages`.
+    pub(super) fn new(column: ColumnDescPtr, pages: Buffer) -> Self {
+        VectorChunk {
+            column,
+            pages,
+            rows: 0,
+            entries: 0,
+        }
+    }
+
+    /// The size of the pages, in bytes.
+    pub(super) fn size(&self) -> usize {
+        self.pages.len()
+    }
+
+    /// Adds one page. `vectors` is not a slice of a longer array, and an empty list is written as null.
+    pub(super) fn add_page(&mut self, vectors: &ListArray) -> Result<()> {
+        let lengths: Vec<usize> = vectors.offsets().lengths().collect();
+        let entries: usize = lengths.iter().map(|length| length.max(&1)).sum();
+        let numbers = vectors.values().as_primitive::<Float32Type>();
+        let data = [
+            &encode_levels(&lengths),
+            numbers.values().inner().as_slice(),
+        ]
+        .concat();
+        let size = data.len();
+        let page = Page::DataPage {
+            buf: data.into(),
+            num_values: entries.try_into()?,
+            encoding: Encoding::PLAIN,
+            def_level_encoding: Encoding::RLE,
+            rep_level_encoding: Encoding::RLE,
+            statistics: None,
+        };
+        self.rows += lengths.len() as u64;
+        self.entries += entries as i64;
+        let mut pages = TrackedWrite::new(&mut *self.pages);
+        let mut writer = SerializedPageWriter::new(&mut pages);
+        writer.write_page(CompressedPage::new(page, size))?;
+        writer.close()
+    }
+
+    /// Becomes the next column of the row group.
+    pub(super) fn append_to(self, group: &mut SerializedRowGroupWriter<'_, Vec<u8>>) -> Result<()> {
+        let size = self.size();
+        let metadata = ColumnChunkMetaData::builder(self.column)
+            .set_encodings(vec![Encoding::PLAIN, Encoding::RLE])
+            .set_total_compressed_size(size as i64)
+            .set_total_uncompressed_size(size as i64)
+            .set_num_values(self.entries)
+            .build()?;
+        let closed = ColumnCloseResult {
+            bytes_written: size as u64,
+            rows_written: self.rows,
+            metadata,
+            bloom_filter: None,
+            column_index: None,
+            offset_index: None,
+        };
+        group.append_column(&self.pages.share(), closed)
+    }
+}
+
+/// The start of a page with vectors of these lengths; 0 stands for null.
+fn encode_levels(lengths: &[usize]) -> Vec<u8> {
+    let repetitions = lengths
+        .iter()
+        .flat_map(|length| [(NEW_ROW, 1), (SAME_ROW, length.saturating_sub(1))]);
+    let definitions = lengths.iter().map(|length| match length {
+        0 => (NULL, 1),
+        length => (NUMBER, *length),
+    });
+    [encode_runs(repetitions), encode_runs(definitions)].concat()
+}
+
+/// Encodes pairs of a level and its count: four bytes of size, then twice the count and the level of each run.
+fn encode_runs(runs: impl Iterator<Item = (u8, usize)>) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    let mut runs = runs.filter(|(_, count)| *count > 0).peekable();
+    while let Some((level, mut count)) = runs.next() {
+        while let Some((_, more)) = runs.next_if(|(next, _)| *next == level) {
+            count += more;
+        }
+        let mut header = count << 1;
+        while header >= 0x80 {
+            encoded.push(header as u8 | 0x80);
+            header >>= 7;
+        }
+        encoded.extend([header as u8, level]);
+    }
+    [&(encoded.len() as u32).to_le_bytes()[..], &encoded].concat()
+}
+
+/// The vector of each row in a leaf column, as slices of the part.
+///
+/// Returns `None` unless every row has a vector and [`VectorChunk`] would write the same pages. The library then
+/// decodes the column, and reports it if it is damaged.
+pub(super) fn slice_vectors(
+    part: &Bytes,
+    metadata: &ParquetMetaData,
+    leaf: usize,
+) -> Option<Vec<Bytes>> {
+    let (mut vectors, mut bytes) = (Vec::new(), 0);
+    for group in metadata.row_groups() {
+        let chunk = group.columns().get(leaf)?;
+        let column = chunk.column_descr();
+        let levels = (column.max_rep_level(), column.max_def_level());
+        if chunk.compression() != Compression::UNCOMPRESSED
+            || levels != (SAME_ROW.into(), NUMBER.into())
+        {
+            return None;
+        }
+        let (before, rows) = (vectors.len(), usize::try_from(group.num_rows()).ok()?);
+        for page in SerializedPageReader::new(Arc::new(part.clone()), chunk, rows, None).ok()? {
+            let page = page.ok()?;
+            bytes += page.buffer().len();
+            vectors.extend(slice_page(&page)?);
+        }
+        // The row groups of a forged file could all name the same pages.
+        if vectors.len() - before != rows || bytes > part.len() {
+            return None;
+        }
+    }
+    Some(vectors)
+}
+
+fn slice_page(page: &Page) -> Option<Vec<Bytes>> {
+    let Page::DataPage {
+        buf: data,
+        num_values: entries,
+        encoding: Encoding::PLAIN,
+        def_level_encoding: Encoding::RLE,
+        rep_level_encoding: Encoding::RLE,
+        ..
+    } = page
+    else {
+        return None;
+    };
+    let lengths = vector_lengths(data)?;
+    let mut numbers = data.slice_ref(data.strip_prefix(&encode_levels(&lengths)[..])?);
+    let count: usize = lengths.iter().sum();
+    let is_complete = count == *entries as usize && count * size_of::<f32>() == numbers.len();
+    let vectors = lengths
+        .iter()
+        .map(|length| numbers.split_to(length * size_of::<f32>()));
+    is_complete.then(|| vectors.collect())
+}
+
+/// The lengths according to the repetition levels, if every vector has two dimensions or more.
+fn vector_lengths(page: &[u8]) -> Option<Vec<usize>> {
+    let (size, rest) = page.split_first_chunk()?;
+    let mut runs = rest.get(..u32::from_le_bytes(*size) as usize)?;
+    let mut lengths = Vec::new();
+    while !runs.is_empty() {
+        let (header, rest) = varint(runs.strip_prefix(&[1 << 1, NEW_ROW])?)?;
+        runs = rest.strip_prefix(&[SAME_ROW])?;
+        lengths.push(1 + usize::from(u16::try_from(header >> 1).ok()?));
+    }
+    Some(lengths)
+}
+
+#[cfg(test)]
+mod tests {
+    use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::format::Codec;
+    use crate::format::parquet::read::guarded;
+    use crate::format::parquet::{Columns, PartWriter, VECTOR};
+    use crate::model::{Definition, Key, ObjectId, Times};
+    use crate::pipe::{Vector, Visit};
+
+    /// The position of the column `vector`.
+    const LEAF: usize = 4;
+
+    /// Random vectors with these dimensions, and the part that holds them.
+    fn written(lengths: &[usize]) -> (Vec<Bytes>, Bytes) {
+        let definition = Definition::parse(r#"{"class":"A","properties":[]}"#.to_owned()).unwrap();
+        let mut writer = PartWriter::new(Columns::of(&definition, Codec::Zstd).unwrap());
+        let (mut random, mut vectors) = (fastrand::Rng::with_seed(1), Vec::new());
+        for length in lengths {
+            let mut vector = vec![0; length * size_of::<f32>()];
+            random.fill(&mut vector);
+            writer
+                .object(&Key::of(ObjectId::NIL), Times::default())
+                .unwrap();
+            writer.vector(None, Vector::Single(&vector)).unwrap();
+            writer.end().unwrap();
+            vectors.push(vector.into());
+        }
+        (vectors, writer.finish().unwrap().to_vec().into())
+    }
+
+    fn open(part: &Bytes) -> ParquetRecordBatchReaderBuilder<Bytes> {
+        ParquetRecordBatchReaderBuilder::try_new(part.clone()).unwrap()
+    }
+
+    fn decoded_by_library(part: &Bytes) -> Vec<Bytes> {
+        let mut vectors = Vec::new();
+        for batch in open(part).build().unwrap() {
+            for list in batch.unwrap()[VECTOR].as_list::<i32>().iter() {
+                let numbers =
+                    list.map(|list| list.as_primitive::<Float32Type>().values().inner().to_vec());
+                assert_ne!(numbers, Some(Vec::new()), "a missing vector is null");
+                vectors.push(numbers.unwrap_or_default().into());
+            }
+        }
+        vectors
+    }
+
+    proptest! {
+        #[test]
+        fn the_library_reads_the_same_vectors(
+            lengths in prop::collection::vec(prop_oneof![0..4_usize, 63..67_usize, 8_190..8_195_usize], 0..12)
+        ) {
+            let (vectors, part) = written(&lengths);
+            prop_assert!(decoded_by_library(&part) == vectors);
+            let can_be_sliced = lengths.iter().all(|length| *length > 1);
+            let sliced = slice_vectors(&part, open(&part).metadata(), LEAF);
+            prop_assert!(sliced == can_be_sliced.then_some(vectors));
+        }
+    }
+
+    #[test]
+    fn vectors_keep_their_order_across_row_groups() {
+        let (vectors, part) = written(&[1_536; 800]);
+        assert_eq!(open(&part).metadata().num_row_groups(), 3);
+        assert!(decoded_by_library(&part) == vectors);
+        assert!(slice_vectors(&part, open(&part).metadata(), LEAF) == Some(vectors));
+    }
+
+    #[test]
+    fn a_changed_page_is_sliced_only_if_the_library_agrees() {
+        let (_, part) = written(&[2, 3, 2]);
+        let metadata = open(&part).metadata().clone();
+        let (start, length) = metadata.row_group(0).column(LEAF).byte_range();
+        for bit in start * 8..(start + length) * 8 {
+            let mut changed = part.to_vec();
+            changed[bit as usize / 8] ^= 1 << (bit % 8);
+            let changed = Bytes::from(changed);
+            if let Ok(sliced) =
+                guarded(|| slice_vectors(&changed, &metadata, LEAF).ok_or("left to the library"))
+            {
+                assert_eq!(sliced, decoded_by_library(&changed), "bit {bit}");
+            }
+        }
+    }
+}
