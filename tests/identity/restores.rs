@@ -2,7 +2,7 @@
 //! anything yet.
 
 use elysiactl::commands::{self, Unfinished};
-use elysiactl::sandbox::{Dumped, Fault, RequestInfo, Rule, Store, When};
+use elysiactl::sandbox::{Activity, Dumped, Fault, RequestInfo, Rule, Store, When};
 use elysiactl::weaviate::Connection;
 use support::rest;
 
@@ -24,6 +24,16 @@ async fn restore(world: &World, server: &Connection) -> u8 {
         Ok(outcome) => outcome.exit_code,
         Err(error) => error.kind().exit_code(),
     }
+}
+
+fn refuse_batch(world: &World, when: When) {
+    let refused = Fault::Status {
+        status: 401,
+        retry_after: None,
+        body: r#"{"error":[{"message":"no"}]}"#.to_owned(),
+    };
+    let rule = Rule::new("POST", "/v1/batch/objects", when, refused);
+    world.here.faults().add(rule);
 }
 
 fn held(world: &World) -> [(Vec<String>, Vec<Dumped>); 2] {
@@ -76,13 +86,7 @@ async fn a_restore_killed_before_its_first_batch_overwrites_no_other_data() {
     for kind in Kind::ALL {
         let world = archived(kind).await;
         let here = rest(&world.here);
-        let refused = Fault::Status {
-            status: 401,
-            retry_after: None,
-            body: r#"{"error":[{"message":"no"}]}"#.to_owned(),
-        };
-        let rule = Rule::new("POST", "/v1/batch/objects", When::Nth(1..=1), refused);
-        world.here.faults().add(rule);
+        refuse_batch(&world, When::Nth(1..=1));
         assert_eq!(restore(&world, &here).await, 12, "{kind:?}");
         let [begun, empty] = [&world.here, &world.there].map(|it| it.store().snapshot());
         for situation in [
@@ -128,5 +132,32 @@ async fn a_collection_that_others_create_during_a_restore_is_not_changed() {
                 .collect::<Vec<_>>()
         };
         assert_eq!(ids(world.here.store()), ids(&theirs), "{kind:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_objects_in_other_tenants_do_not_hide_that_one_lost_its_objects() {
+    for is_created_again in [true, false] {
+        let world = archived(Kind::Tenants).await;
+        let (here, store) = (rest(&world.here), world.here.store());
+        refuse_batch(&world, When::Nth(6..=6));
+        assert_eq!(restore(&world, &here).await, 12);
+        let before = store.count(NAME);
+        store.remove_tenant(NAME, "blue");
+        store.fill(NAME, before - store.count(NAME), 4, 7);
+        if is_created_again {
+            store.add_tenant(NAME, "blue", Activity::Hot);
+        }
+
+        let session = world.session(Unfinished::Resume);
+        let outcome = commands::restore(&session, &world.restore(&here))
+            .await
+            .unwrap();
+        assert_eq!(store.count(NAME), OBJECTS);
+        assert_eq!(outcome.exit_code, 13);
+        assert_eq!(
+            outcome.notes,
+            ["these tenants lack 40 objects, or are no longer active: blue"]
+        );
     }
 }

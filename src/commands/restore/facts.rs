@@ -1,5 +1,7 @@
 //! The stages of a restore, and their results.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::commands::facts::learned_by;
@@ -8,6 +10,7 @@ use crate::commands::target::{Aliases, Made};
 use crate::commands::verify::stage::Verification;
 use crate::engine;
 use crate::error::Result;
+use crate::model::Tenant;
 
 /// The stages before and after the objects are written.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +60,9 @@ impl engine::Learned for RestoreFacts {
 pub(super) struct MemberFacts {
     created: Option<(Taken, Made)>,
     counted: Option<u64>,
+    /// The tenants that hold fewer objects than the archive, with the difference.
+    #[serde(default)]
+    pub shortfalls: Vec<(Tenant, u64)>,
     verification: Option<Verification>,
     aliases: Option<Aliases>,
     /// True once the collection is handed over to the user.
@@ -86,8 +92,16 @@ impl MemberFacts {
         learned_by(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
     }
 
-    pub fn count(&mut self, objects: u64) {
-        self.counted = Some(objects);
+    /// Records the number of objects in each active tenant after all were written.
+    pub fn count(&mut self, counts: Vec<(Tenant, u64)>) -> Result<()> {
+        let counts = BTreeMap::from_iter(counts);
+        let shortfall = |(tenant, expected): &(Tenant, u64)| {
+            let found = counts.get(tenant).copied().unwrap_or(0);
+            (found < *expected).then(|| (tenant.clone(), expected - found))
+        };
+        self.shortfalls = self.taken()?.tenants.iter().filter_map(shortfall).collect();
+        self.counted = Some(counts.values().sum());
+        Ok(())
     }
 
     /// The number of objects in the collection after all were written.

@@ -181,8 +181,8 @@ impl Member<'_> {
         })
     }
 
-    /// Checks that it is still the same collection, and counts its objects.
-    pub async fn count(&self) -> Result<u64> {
+    /// Checks that it is still the same collection, and counts the objects of each active tenant.
+    pub async fn count(&self) -> Result<Vec<(Tenant, u64)>> {
         let target = &self.target;
         target.guard.check().await?;
         replicas::keep(self.session, &target.client, &target.folder)?;

@@ -9,7 +9,7 @@ use crate::commands::session::report::Account;
 use crate::commands::session::{rejects, report};
 use crate::commands::target::FoundConflicts;
 use crate::commands::verify::stage;
-use crate::count::{counted, grouped};
+use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Tally, Verdict};
 
@@ -100,6 +100,9 @@ impl Member<'_> {
                 grouped(least)
             ));
             verdict = Verdict::Different;
+        } else if let Some(note) = shortfall_note(facts, rejected) {
+            notes.push(note);
+            verdict = Verdict::Different;
         } else if before == 0 && after > accepted + rejected {
             notes.push(format!(
                 "the collection holds {} too many: another program writes to it",
@@ -180,6 +183,22 @@ impl Member<'_> {
         left_out.extend(facts.aliases()?.sentences());
         Ok(left_out)
     }
+}
+
+/// A note if tenants lack more objects than were rejected. The total hides that if other tenants have grown.
+fn shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
+    let missing: u64 = facts.shortfalls.iter().map(|(_, count)| count).sum();
+    let names = facts
+        .shortfalls
+        .iter()
+        .filter_map(|(tenant, _)| tenant.name());
+    (missing > rejected).then(|| {
+        format!(
+            "these tenants lack {}, or are no longer active: {}",
+            counted(missing, "object"),
+            some_of(&names.collect::<Vec<_>>())
+        )
+    })
 }
 
 /// A note if the backup covered only some of the collection's tenants.

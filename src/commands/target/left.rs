@@ -11,15 +11,14 @@ use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Collection};
 
 impl Target<'_> {
-    /// Counts the objects after all were written, and records the numbers.
-    pub async fn count_what_is_left(&self) -> Result<u64> {
+    /// Counts the objects of each active tenant after all were written, and records the numbers.
+    pub async fn count_what_is_left(&self) -> Result<Vec<(Tenant, u64)>> {
         let counts = self.counts(&self.definition).await?;
-        let after = counts.iter().map(|(_, count)| count).sum();
         self.guard.change(|marks| {
-            let tenants = Vec::new();
+            let (tenants, counts) = (Vec::new(), counts.clone());
             marks.left = Some(Left { tenants, counts });
         })?;
-        Ok(after)
+        Ok(counts)
     }
 
     /// Records what identifies the collection if the same job is requested again.

@@ -19,7 +19,7 @@ use crate::commands::restore::RestoreRequest;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::event::Event;
-use crate::model::{CollectionName, Definition};
+use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection};
 use contents::{Contents, Measure, read_contents};
 use selection::selection;
@@ -49,6 +49,9 @@ pub(super) struct Taken {
     pub repeated: u64,
     /// With `--ids`: how many of the ids the archive has.
     pub distinct_ids: Option<u64>,
+    /// The number of distinct ids in each tenant; empty without tenants, and in jobs of earlier releases.
+    #[serde(default)]
+    pub tenants: Vec<(Tenant, u64)>,
 }
 
 impl Precheck<'_> {

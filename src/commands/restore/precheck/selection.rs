@@ -29,7 +29,7 @@ impl Precheck<'_> {
             None => creatable(self.definition)?.left_out,
             Some(_) => Vec::new(),
         };
-        let (mut expected, mut repeated_objects) = (0, 0);
+        let (mut expected, mut repeated_objects, mut tenants) = (0, 0, Vec::new());
         if self.request.moves_objects(self.archive) {
             let there = self.there().await?;
             let contents = self.contents(there.as_ref()).await?;
@@ -58,6 +58,7 @@ impl Precheck<'_> {
             let repeated = repeated_in(contents, &selection);
             left_out.extend(repeated_words(&repeated));
             repeated_objects = repeated.objects;
+            tenants = ids_by_tenant(contents, &selection);
         }
         if retry.is_none() {
             left_out.extend(self.lost_anyway(expected)?);
@@ -68,6 +69,7 @@ impl Precheck<'_> {
             expected,
             repeated: repeated_objects,
             distinct_ids: self.contents.get().and_then(|found| found.distinct_ids),
+            tenants,
         })
     }
 
@@ -175,6 +177,18 @@ fn expected_of(contents: &Contents, selection: &Selection) -> u64 {
                 .sum()
         }
     }
+}
+
+/// The number of distinct ids in each selected tenant.
+fn ids_by_tenant(contents: &Contents, selection: &Selection) -> Vec<(Tenant, u64)> {
+    let mut ids = Vec::new();
+    for (tenant, objects) in &contents.tenants {
+        if tenant.name().is_some() && selection.has(tenant) {
+            let repeated = contents.repeated.get(tenant).map_or(0, |some| some.objects);
+            ids.push((tenant.clone(), objects.saturating_sub(repeated)));
+        }
+    }
+    ids
 }
 
 /// The repeated ids in the selected tenants.
