@@ -1,5 +1,6 @@
 //! Starts the job of a clear, or continues the unfinished one if it is still about the same collection.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::commands::clear::agreement::ask_for;
@@ -21,7 +22,6 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, Phase, Spec};
 use crate::journal::{JobFolder, State};
 use crate::model::Tenant;
-use crate::weaviate::TenantState;
 
 /// Removes the unfinished job. A collection that it has deleted is re-created first, because only that job knows it.
 pub(super) async fn forget_unfinished(
@@ -217,10 +217,8 @@ pub(super) fn still_chosen(
 ) -> Result<Vec<Tenant>> {
     let mut chosen = chosen(request, &plan.found, &plan.tenants)?;
     if let Some(kept) = Kept::read(&claimed.folder)?.filter(|_| claimed.is_resumed) {
-        chosen.retain(|tenant| {
-            let is_it = |kept: &TenantState| Some(kept.name.as_str()) == tenant.name();
-            tenant.name().is_none() || kept.tenants.iter().any(is_it)
-        });
+        let names: HashSet<&str> = kept.tenants.iter().map(|it| it.name.as_str()).collect();
+        chosen.retain(|tenant| tenant.name().is_none_or(|name| names.contains(name)));
     }
     Ok(chosen)
 }

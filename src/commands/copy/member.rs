@@ -163,9 +163,9 @@ impl Member<'_> {
     /// The tenants that are copied and still exist.
     pub fn copied(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
         let (tenants, followed) = (&facts.created()?.tenants, facts.followed_tenants());
+        let created: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
         let is_copied = |tenant: &&Tenant| {
-            let mut copied = tenants.iter();
-            let was_copied = copied.any(|state| state.name == tenant.as_str());
+            let was_copied = created.contains(tenant.as_str());
             **tenant == Tenant::NONE || followed.has(tenant.as_str(), was_copied)
         };
         let new = followed.created.iter().map(|name| Tenant::named(name));

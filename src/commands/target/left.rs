@@ -1,5 +1,7 @@
 //! What a finished job left in its target, and whether that is still there.
 
+use std::collections::HashMap;
+
 use crate::commands::identity::{Left, Marks, Same, ask};
 use crate::commands::obligations::definition::active;
 use crate::commands::session::Session;
@@ -85,9 +87,9 @@ pub(in crate::commands) async fn changes_since(
     if tenants != left.tenants {
         return Ok(Some("its tenants or their states have changed".to_owned()));
     }
+    let then: HashMap<Tenant, u64> = left.counts.into_iter().collect();
     for (tenant, count) in counts {
-        let then = left.counts.iter().find(|(other, _)| *other == tenant);
-        if then.is_some_and(|(_, then)| *then != count) {
+        if then.get(&tenant).is_some_and(|then| *then != count) {
             let tenant = tenant.name().map(|name| format!(" in tenant `{name}`"));
             return Ok(Some(format!(
                 "it holds {}{}",

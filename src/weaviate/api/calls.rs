@@ -72,7 +72,7 @@ pub enum TenantStatus {
 }
 
 /// A tenant with its status.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, Deserialize)]
 pub struct TenantState {
     /// Its name.
     pub name: String,

@@ -1,5 +1,6 @@
 //! Creates a deleted collection again from its recorded definition and tenants.
 
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::join_all;
@@ -149,7 +150,7 @@ impl Recreation {
 
     /// A tenant that already exists keeps its state, even though the server accepts the request to create it.
     async fn set_states(&self, wanted: &[TenantState]) -> Result<()> {
-        let now = self.client.tenants(&self.name).await?;
+        let now: HashSet<_> = self.client.tenants(&self.name).await?.into_iter().collect();
         let others: Vec<TenantState> = wanted
             .iter()
             .filter(|tenant| !now.contains(tenant))

@@ -1,5 +1,7 @@
 //! Checks right before a deletion that the collection is as planned, and that the archive holds everything.
 
+use std::collections::{HashMap, HashSet};
+
 use crate::commands::clear::recreate::Recreation;
 use crate::commands::clear::see_new_plan;
 use crate::commands::obligations::definition::{Kept, active};
@@ -32,9 +34,9 @@ impl Recreation {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
         };
+        let planned_tenants: HashSet<_> = planned.tenants.iter().collect();
         for tenant in &tenants {
-            let then = planned.tenants.iter().find(|then| then.name == tenant.name);
-            if then != Some(tenant) {
+            if !planned_tenants.contains(tenant) {
                 return Err(self.changed(&format!(
                     "tenant `{}` was created, or its state changed",
                     tenant.name
@@ -49,9 +51,9 @@ impl Recreation {
             false => vec![Tenant::NONE],
         };
         let counts = self.client.counts_of(&self.name, &active).await?;
+        let planned_counts: HashMap<_, _> = planned.counts.iter().cloned().collect();
         for (tenant, count) in active.into_iter().zip(counts) {
-            let then = planned.counts.iter().find(|(then, _)| *then == tenant);
-            let then = then.map_or(0, |(_, count)| *count);
+            let then = planned_counts.get(&tenant).copied().unwrap_or(0);
             if count > then {
                 let whose = tenant.name().map(|name| format!("tenant `{name}` of "));
                 return Err(self.changed(&format!(

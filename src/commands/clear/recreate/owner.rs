@@ -1,5 +1,6 @@
 //! Decides from shards, objects and definition who created the collection that is there now.
 
+use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, owes_a_collection};
@@ -102,8 +103,9 @@ impl Recreation {
         // The creation is recorded before tenants are created.
         let is_noted = CREATED.is_in(&self.folder.state()?);
         let tenants = self.client.tenants(&self.name).await?;
+        let before: HashSet<_> = kept.tenants.iter().collect();
         Ok(tenants.iter().all(|tenant| {
-            tenant.status == TenantStatus::Hot || is_noted && kept.tenants.contains(tenant)
+            tenant.status == TenantStatus::Hot || is_noted && before.contains(tenant)
         }))
     }
 

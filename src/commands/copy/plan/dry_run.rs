@@ -1,5 +1,7 @@
 //! The dry run of a copy: checks what the real run checks before its first write, and counts conflicts of a merge.
 
+use std::collections::HashSet;
+
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::looked::Looked;
 use crate::commands::copy::plan::blocked_writes::check_estimate;
@@ -110,6 +112,7 @@ async fn count_conflicts(
         false => vec![Tenant::NONE],
     };
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
+    let there: HashSet<Tenant> = there.into_iter().collect();
     let active: Vec<Tenant> = active
         .filter(|tenant| there.contains(tenant))
         .cloned()
