@@ -19,7 +19,7 @@ use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKi
 use crate::retry::Policy;
 use notes::{PUBLISHED, RESUMED};
 pub(super) use report::add_to_report;
-pub(super) use unfinished::exit_code_of;
+pub(super) use unfinished::earlier_outcome;
 
 /// What to do if an unfinished job with the same source and target exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

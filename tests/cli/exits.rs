@@ -93,7 +93,7 @@ const ROWS: [Row; 19] = [
         how: "a target that is dropped while it is written",
         reach: target_dropped,
         says: "error: collection `Copy` was deleted and re-created after the start of the job\n  \
-               kept: the job stopped at once\n  \
+               kept: the job stopped when it noticed this\n  \
                hint: find out who changed it, then start over with --restart\n",
     },
     Row {

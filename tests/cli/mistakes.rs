@@ -196,3 +196,19 @@ fn backups_of_an_emptied_collection_do_not_push_out_its_last_objects() {
         .with(0);
     assert!(ended.stderr.contains("matches no archive"), "{ended:#?}");
 }
+
+#[test]
+fn a_repeated_job_says_that_the_first_run_was_no_success() {
+    let world = World::with(5);
+    write(&world, "ids", "ID1\n");
+    let words = format!(
+        "col restore {} --name New --ids @ids --resume",
+        backup(&world, "")
+    );
+    world.run(&words).with(3);
+    let ended = world.run(&words).with(3);
+    assert!(
+        ended.stderr.contains("ended with exit code 3"),
+        "{ended:#?}"
+    );
+}

@@ -4,7 +4,7 @@ use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::looked::Looked;
 use crate::commands::identity::{as_source, check_address};
 use crate::commands::session::notes::began;
-use crate::commands::session::{Outcome, Session, Unfinished, exit_code_of};
+use crate::commands::session::{Outcome, Session, Unfinished, earlier_outcome};
 use crate::commands::target::changes_since;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -48,11 +48,7 @@ pub(super) async fn answer_again(
         "job {} already copied `{}`; nothing to do",
         state.job, identity.source
     )));
-    Ok(Some(Outcome {
-        exit_code: exit_code_of(&state)?,
-        tally: state.tally,
-        ..Outcome::default()
-    }))
+    Ok(Some(earlier_outcome(session, &state)?))
 }
 
 /// With `--leave-blocked`, success means that the source refuses writes. A restart of its server ends that.

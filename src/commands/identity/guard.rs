@@ -148,7 +148,7 @@ impl Guard {
     fn stopped(&self, kind: Kind, why: &str) -> Error {
         Error::new(kind, format!("{why} after the start of the job"))
             // The collection may no longer hold what was written, so no count is given.
-            .with_kept("the job stopped at once")
+            .with_kept("the job stopped when it noticed this")
     }
 
     fn believe(&self, takes_gathered: bool) -> Result<()> {

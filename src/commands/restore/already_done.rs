@@ -5,7 +5,7 @@ use tokio::sync::OnceCell;
 use crate::commands::diff::RestoredPart;
 use crate::commands::restore::{Looked, RestoreRequest};
 use crate::commands::session::add_to_report;
-use crate::commands::session::exit_code_of;
+use crate::commands::session::earlier_outcome;
 use crate::commands::session::{Outcome, Session, Unfinished};
 use crate::commands::target::changes_since;
 use crate::commands::verify::stage;
@@ -52,11 +52,7 @@ pub(super) async fn answer_again(
         "job {} already restored {archives}; nothing to do",
         state.job
     )));
-    let mut outcome = Outcome {
-        exit_code: exit_code_of(&state)?,
-        tally: state.tally,
-        ..Outcome::default()
-    };
+    let mut outcome = earlier_outcome(session, &state)?;
     for (request, looked) in requests.iter().zip(group) {
         let is_wanted = request.verify && request.moves_objects(&looked.archive);
         if is_wanted && !session.is_dry_run {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::identity::check_address;
-use crate::commands::session::{Session, Unfinished, is_unfinished};
+use crate::commands::session::{Outcome, Session, Unfinished, is_unfinished};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{Obligation, State};
@@ -69,10 +69,21 @@ impl Session {
     }
 }
 
-/// The exit code of a finished job.
-pub(in crate::commands) fn exit_code_of(state: &State) -> Result<u8> {
-    state.exit_code.ok_or_else(|| {
-        let what = format!("job {} has no recorded exit code", state.job);
+/// The result of a finished job that is requested again. Warns if it was no success.
+pub(in crate::commands) fn earlier_outcome(session: &Session, state: &State) -> Result<Outcome> {
+    let job = &state.job;
+    let exit_code = state.exit_code.ok_or_else(|| {
+        let what = format!("job {job} has no recorded exit code");
         Error::new(Kind::JournalDamaged, what).with_hint("start over with --restart")
+    })?;
+    if exit_code != 0 {
+        session.warn(&format!(
+            "the job ended with exit code {exit_code}; `elysiactl jobs show {job}` has the details"
+        ));
+    }
+    Ok(Outcome {
+        exit_code,
+        tally: state.tally,
+        ..Outcome::default()
     })
 }
