@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::diff;
 use crate::commands::diff::RestoredPart;
-use crate::commands::identity::{Marks, Same, ask, check_address};
+use crate::commands::identity::check_address;
 use crate::commands::lookup;
 use crate::commands::restore::request;
 use crate::commands::restore::retry::{Copied, at_work};
@@ -120,25 +120,6 @@ async fn holds_nothing_of_others(
         keeps: false,
     };
     diff::is_part_of(session, part).await
-}
-
-/// True if the user has confirmed the unfinished job and its target is still the same collection.
-pub(super) async fn is_agreed_to(session: &Session, looked: &Looked) -> Result<bool> {
-    if session.unfinished != Unfinished::Resume {
-        return Ok(false);
-    }
-    let Some((folder, state)) = session.unfinished(&looked.identity)? else {
-        return Ok(false);
-    };
-    check_address(session, &state, &looked.client)?;
-    let policy = session.context().policy;
-    let marks = Marks::read(&folder, &state, &looked.name)?;
-    let same = ask(&policy, &looked.client, &looked.name, &marks).await?;
-    Ok(match same {
-        Same::Unknown(_) => folder.open_store()?.job.tally.batches > 0,
-        // A different collection is refused later.
-        Same::Yes(_) | Same::No(_) => true,
-    })
 }
 
 /// Starts a new job. It may take over the obligations of an earlier job whose collection is empty.

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use already_done::answer_again;
-use claim::{check_sees_all_tenants, claim, is_agreed_to};
+use claim::{check_sees_all_tenants, claim};
 use tokio::sync::OnceCell;
 
 use super::identity::Guard;
@@ -36,11 +36,10 @@ use crate::commands::backups::reading::ArchivesInUse;
 use crate::commands::lookup;
 use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
-use crate::event::Plan;
 use crate::job;
 use crate::job::{ConflictPolicy, Identity};
 use crate::journal::Flag;
-use crate::model::{CollectionName, Renames, Tenant};
+use crate::model::{CollectionName, Renames};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Collection, Connection, Fitted, Role, version_numbers};
 pub use group::without_targets;
@@ -49,6 +48,7 @@ use member::Member;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
 pub use questions::foreign::flat_questions;
+pub use questions::merge::merge_questions;
 use questions::restart::restart;
 pub use questions::restart::restart_questions;
 pub use questions::vectorizers::vectorize_questions;
@@ -412,33 +412,4 @@ fn verb<'a>(
         judged: Mutex::default(),
         finished: Mutex::default(),
     })
-}
-
-/// The questions before a merge: the plan and the name to type for each collection. Empty if no data would be
-/// overwritten, or if the user has already confirmed the unfinished job.
-pub async fn merge_questions(
-    session: &Session,
-    requests: &[RestoreRequest],
-) -> Result<Vec<(Plan, CollectionName)>> {
-    let group = Looked::all(session, requests).await?;
-    let mut questions = Vec::new();
-    for (request, looked) in requests.iter().zip(group) {
-        let (client, name) = (&looked.client, &looked.name);
-        if is_agreed_to(session, &looked).await? {
-            continue;
-        }
-        let Collection::Found(definition) = &looked.there else {
-            continue;
-        };
-        let policy = session.context().policy;
-        let is_empty = !definition.has_tenants()?
-            && policy
-                .run("count objects", || client.count(name, &Tenant::NONE))
-                .await?
-                == 0;
-        if !is_empty {
-            questions.push((plan(request, &looked), looked.name));
-        }
-    }
-    Ok(questions)
 }
