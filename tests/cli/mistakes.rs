@@ -212,3 +212,15 @@ fn a_repeated_job_says_that_the_first_run_was_no_success() {
         "{ended:#?}"
     );
 }
+
+#[test]
+fn a_merge_of_an_archive_without_vectors_keeps_the_vectors_of_equal_objects() {
+    let world = World::with(5);
+    let before = world.store().dump("Article");
+    let file = backup(&world, "--skip-vectors");
+    let ended = world
+        .run(&format!("col restore {file} --merge --force"))
+        .with(0);
+    assert!(world.store().dump("Article") == before, "{ended:#?}");
+    assert!(ended.stderr.contains("lose their vectors"), "{ended:#?}");
+}

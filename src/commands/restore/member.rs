@@ -128,7 +128,8 @@ impl Member<'_> {
             hidden_vectors: selection.left_out.clone(),
             ..ContentHasher::without(shape, left_out.collect())
         };
-        let existing = ExistingObjects::of(target, made, ours, !selection.without_vectors)?;
+        let with_vectors = self.request.moves_vectors(&self.archive);
+        let existing = ExistingObjects::of(target, made, ours, with_vectors)?;
         Ok(target.resolving(sink, existing))
     }
 

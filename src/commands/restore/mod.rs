@@ -131,6 +131,11 @@ impl RestoreRequest {
         retry.is_none_or(|retry| !retry.objects.is_empty())
     }
 
+    /// False if vectors are left out, by this restore or by the backup.
+    fn moves_vectors(&self, archive: &Archive) -> bool {
+        !self.skip_vectors && archive.header().options.vectors
+    }
+
     /// True if the archive has objects and they are to be restored.
     fn moves_objects(&self, archive: &Archive) -> bool {
         !self.skip_data && archive.header().contents == Contents::Full && archive.object_count() > 0
@@ -214,7 +219,10 @@ impl Looked {
 
     /// Refuses if the server or the key does not allow this restore, or if the user has not confirmed its cost.
     async fn check_server(&self, session: &Session, request: &RestoreRequest) -> Result<()> {
-        let wishes = (request.rules(&self.archive), !request.skip_vectors);
+        let wishes = (
+            request.rules(&self.archive),
+            request.moves_vectors(&self.archive),
+        );
         check_lacks(session, (&self.client, &self.version), &self.fitted, wishes)?;
         warn_of_erased(session, &self.there, wishes)?;
         if !matches!(self.there, Collection::Found(_)) {
