@@ -1,6 +1,7 @@
 //! Mistakes of an operator with flags, files and settings. None ends with 0 and a result that was not meant.
 
 use crate::foreign::inputs;
+use elysiactl::sandbox::{Activity, Settings, sample_definition};
 use support::program::World;
 
 const SCHEMA: &str = r#"{"class":"Note","properties":[{"name":"t","dataType":["text"]}]}"#;
@@ -16,6 +17,19 @@ fn backup(world: &World, flags: &str) -> String {
         .run(&format!("col backup Article -o out {flags}"))
         .with(0);
     ended.path().display().to_string()
+}
+
+/// `Article` with five objects in each of the tenants `a`, `b` and `c`.
+fn with_tenants() -> World {
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
+    definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    for tenant in ["a", "b", "c"] {
+        world.store().add_tenant("Article", tenant, Activity::Hot);
+    }
+    world.store().fill("Article", 15, 4, 1);
+    world
 }
 
 #[test]
@@ -223,4 +237,28 @@ fn a_merge_of_an_archive_without_vectors_keeps_the_vectors_of_equal_objects() {
         .with(0);
     assert!(world.store().dump("Article") == before, "{ended:#?}");
     assert!(ended.stderr.contains("lose their vectors"), "{ended:#?}");
+}
+
+#[test]
+fn a_merge_deactivates_only_tenants_that_it_has_created() {
+    let world = with_tenants();
+    let store = world.store();
+    for tenant in ["b", "c"] {
+        store.set_activity("Article", tenant, Activity::Cold);
+    }
+    let file = backup(&world, "--activate-tenants");
+    world
+        .run(&format!("col restore {file} --name Copy"))
+        .with(0);
+    for words in [
+        format!("restore {file} --name Copy"),
+        "copy Article Copy --activate-tenants".to_owned(),
+    ] {
+        store.set_activity("Copy", "b", Activity::Hot);
+        store.remove_tenant("Copy", "c");
+        let ended = world.run(&format!("col {words} --merge --force")).with(0);
+        let states: Vec<Activity> = store.tenants("Copy").into_values().collect();
+        assert_eq!(states, [Activity::Hot, Activity::Hot, Activity::Cold]);
+        assert!(ended.stderr.contains("stay active"), "{ended:#?}");
+    }
 }

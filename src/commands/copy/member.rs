@@ -313,8 +313,9 @@ impl Member<'_> {
         let followed = facts.followed_tenants();
         tenants.retain(|tenant| followed.has(&tenant.name, true));
         let version = version_numbers(&self.version).unwrap_or_default();
+        let made = &facts.created()?.made;
         Ok(Settled {
-            aliases: self.target.settle(tenants, &aliases, version).await?,
+            aliases: self.target.settle(made, tenants, &aliases, version).await?,
             unlisted,
         })
     }

@@ -228,7 +228,9 @@ impl Member<'_> {
             _ => &[],
         };
         let tenants = self.tenants(facts)?;
-        self.target.settle(tenants, aliases, self.version).await
+        self.target
+            .settle(facts.made()?, tenants, aliases, self.version)
+            .await
     }
 
     /// The tenants to create, with their final states.

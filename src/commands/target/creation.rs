@@ -11,7 +11,7 @@ use crate::commands::obligations::definition::active;
 use crate::commands::target::created::{Created, has_only_active_tenants};
 use crate::commands::target::properties::check_definition;
 use crate::commands::target::{Additions, Target};
-use crate::commands::{obligations, session};
+use crate::commands::{lookup, obligations, session};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::Obligation;
@@ -28,6 +28,9 @@ pub(in crate::commands) struct Made {
     pub definition: Definition,
     /// The number of objects before the job wrote any.
     pub before: u64,
+    /// The tenants that were active before the job created any. Applications may be using them.
+    #[serde(default)]
+    pub active: BTreeSet<Tenant>,
 }
 
 impl Target<'_> {
@@ -85,16 +88,16 @@ impl Target<'_> {
                 })?;
         }
         // Any objects in a collection of our own were written by an earlier run.
-        let before = match self.rules.merge {
-            true => self.count_all(&made).await?,
-            false => 0,
-        };
+        let mut counts = Vec::new();
         if self.rules.merge {
+            counts = self.counts(&made).await?;
+            lookup::warn_of_slow_counts(self.session, &self.client);
             self.pin_automation(&made).await?;
         }
         Ok(Made {
             definition: made,
-            before,
+            before: counts.iter().map(|(_, count)| count).sum(),
+            active: counts.into_iter().map(|(tenant, _)| tenant).collect(),
         })
     }
 

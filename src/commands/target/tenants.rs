@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::commands::obligations::definition::active;
-use crate::commands::target::Target;
+use crate::commands::target::{Made, Target};
 use crate::commands::{lookup, obligations, session};
+use crate::count::some_of;
 use crate::error::{Error, Result};
 use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
@@ -108,12 +109,12 @@ impl Target<'_> {
     /// Sets tenant states, automation flags and aliases after the data is written.
     pub async fn settle(
         &self,
-        mut tenants: Vec<TenantState>,
+        made: &Made,
+        tenants: Vec<TenantState>,
         aliases: &[String],
         server: (u32, u32),
     ) -> Result<Aliases> {
-        tenants.retain(|tenant| tenant.status == TenantStatus::Cold);
-        self.client.set_tenants(&self.name, &tenants).await?;
+        self.deactivate(made, tenants).await?;
         obligations::settle(self.session, &self.folder, &self.client, &self.name).await?;
         let mut left = Aliases::default();
         if server < ALIASES_SINCE {
@@ -126,6 +127,23 @@ impl Target<'_> {
             }
         }
         Ok(left)
+    }
+
+    /// Deactivates those of these tenants that are to be inactive, unless they were active before the job.
+    async fn deactivate(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
+        tenants.retain(|tenant| tenant.status == TenantStatus::Cold);
+        let was_active = |tenant: &TenantState| made.active.contains(&Tenant::named(&tenant.name));
+        let (in_use, others): (Vec<_>, Vec<_>) = tenants.into_iter().partition(was_active);
+        if !in_use.is_empty() {
+            let names: Vec<&str> = in_use.iter().map(|tenant| tenant.name.as_str()).collect();
+            self.session.warn(&format!(
+                "these tenants of `{}` stay active, although they are inactive in {}: {}",
+                self.name,
+                self.rules.words.origin,
+                some_of(&names)
+            ));
+        }
+        self.client.set_tenants(&self.name, &others).await
     }
 
     pub async fn count_all(&self, definition: &Definition) -> Result<u64> {
