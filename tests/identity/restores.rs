@@ -155,9 +155,25 @@ async fn new_objects_in_other_tenants_do_not_hide_that_one_lost_its_objects() {
             .unwrap();
         assert_eq!(store.count(NAME), OBJECTS);
         assert_eq!(outcome.exit_code, 13);
-        assert_eq!(
-            outcome.notes,
-            ["these tenants lack 40 objects, or are no longer active: blue"]
-        );
+        assert_eq!(outcome.notes, ["these tenants lack 40 objects: blue"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tenant_that_is_deactivated_during_a_restore_is_named_and_not_taken_for_a_loss() {
+    let world = archived(Kind::Tenants).await;
+    let (here, store) = (rest(&world.here), world.here.store());
+    refuse_batch(&world, When::Nth(6..=6));
+    assert_eq!(restore(&world, &here).await, 12);
+    store.set_activity(NAME, "blue", Activity::Cold);
+
+    let session = world.session(Unfinished::Resume);
+    let outcome = commands::restore(&session, &world.restore(&here))
+        .await
+        .unwrap();
+    assert_eq!((outcome.exit_code, store.count(NAME)), (3, OBJECTS));
+    assert_eq!(
+        outcome.notes,
+        ["these tenants were deactivated during the restore and could not be counted: blue"]
+    );
 }

@@ -1,6 +1,6 @@
 //! The stages of a restore, and their results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +63,9 @@ pub(super) struct MemberFacts {
     /// The tenants that hold fewer objects than the archive, with the difference.
     #[serde(default)]
     pub shortfalls: Vec<(Tenant, u64)>,
+    /// The tenants that others have deactivated during the restore, so that they could not be counted.
+    #[serde(default)]
+    pub deactivated: BTreeSet<Tenant>,
     verification: Option<Verification>,
     aliases: Option<Aliases>,
     /// True once the collection is handed over to the user.
@@ -92,15 +95,30 @@ impl MemberFacts {
         learned_by(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
     }
 
+    /// The tenants that should be active and are not among these. They were deactivated or deleted.
+    pub fn uncounted(&self, counts: &BTreeMap<Tenant, u64>) -> Result<BTreeSet<Tenant>> {
+        let filled = self.taken()?.tenants.iter().filter(|(_, count)| *count > 0);
+        let expected = filled.map(|(tenant, _)| tenant).chain(&self.made()?.active);
+        Ok(expected
+            .filter(|it| !counts.contains_key(it))
+            .cloned()
+            .collect())
+    }
+
     /// Records the number of objects in each active tenant after all were written.
-    pub fn count(&mut self, counts: Vec<(Tenant, u64)>) -> Result<()> {
-        let counts = BTreeMap::from_iter(counts);
+    pub fn count(
+        &mut self,
+        counts: &BTreeMap<Tenant, u64>,
+        deactivated: BTreeSet<Tenant>,
+    ) -> Result<()> {
         let shortfall = |(tenant, expected): &(Tenant, u64)| {
             let found = counts.get(tenant).copied().unwrap_or(0);
-            (found < *expected).then(|| (tenant.clone(), expected - found))
+            let is_short = found < *expected && !deactivated.contains(tenant);
+            is_short.then(|| (tenant.clone(), expected - found))
         };
         self.shortfalls = self.taken()?.tenants.iter().filter_map(shortfall).collect();
         self.counted = Some(counts.values().sum());
+        self.deactivated = deactivated;
         Ok(())
     }
 

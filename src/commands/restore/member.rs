@@ -183,13 +183,20 @@ impl Member<'_> {
     }
 
     /// Checks that it is still the same collection, and counts the objects of each active tenant.
-    pub async fn count(&self) -> Result<Vec<(Tenant, u64)>> {
+    pub async fn count(&self, facts: &mut MemberFacts) -> Result<()> {
         let target = &self.target;
         target.guard.check().await?;
         replicas::keep(self.session, &target.client, &target.folder)?;
-        let after = target.count_what_is_left().await?;
+        let counts = target.count_what_is_left().await?.into_iter().collect();
         lookup::warn_of_slow_counts(self.session, &target.client);
-        Ok(after)
+        let mut uncounted = facts.uncounted(&counts)?;
+        if !uncounted.is_empty() {
+            // A deleted tenant is a loss; an inactive one may be complete.
+            let tenants = target.client.tenants(&target.name).await?;
+            let existing: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
+            uncounted.retain(|tenant| existing.contains(tenant.as_str()));
+        }
+        facts.count(&counts, uncounted)
     }
 
     /// True if any run of the job has asked for the comparison.

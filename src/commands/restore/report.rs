@@ -12,6 +12,7 @@ use crate::commands::verify::stage;
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Tally, Verdict};
+use crate::model::Tenant;
 
 impl Member<'_> {
     /// Adds the findings to `notes` and returns the verdict.
@@ -93,15 +94,23 @@ impl Member<'_> {
         } else {
             before.max(stored)
         };
-        if after < least {
+        if !facts.deactivated.is_empty() {
+            let names: Vec<&str> = facts.deactivated.iter().map(Tenant::as_str).collect();
+            notes.push(format!(
+                "these tenants were deactivated during the restore and could not be counted: {}",
+                some_of(&names)
+            ));
+            verdict = verdict.max(Verdict::Incomplete);
+        }
+        if let Some(note) = shortfall_note(facts, rejected) {
+            notes.push(note);
+            verdict = Verdict::Different;
+        } else if after < least && facts.deactivated.is_empty() {
             notes.push(format!(
                 "the collection holds {}, expected at least {}",
                 counted(after, "object"),
                 grouped(least)
             ));
-            verdict = Verdict::Different;
-        } else if let Some(note) = shortfall_note(facts, rejected) {
-            notes.push(note);
             verdict = Verdict::Different;
         } else if before == 0 && after > accepted + rejected {
             notes.push(format!(
@@ -194,7 +203,7 @@ fn shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
         .filter_map(|(tenant, _)| tenant.name());
     (missing > rejected).then(|| {
         format!(
-            "these tenants lack {}, or are no longer active: {}",
+            "these tenants lack {}: {}",
             counted(missing, "object"),
             some_of(&names.collect::<Vec<_>>())
         )

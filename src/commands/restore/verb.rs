@@ -191,7 +191,7 @@ async fn run_one(member: &Member<'_>, stage: Stage, facts: &mut MemberFacts) -> 
         Stage::CreateTenants => {
             member.target.make_tenants(member.tenants(facts)?).await?;
         }
-        Stage::Count => facts.count(member.count().await?)?,
+        Stage::Count => member.count(facts).await?,
         Stage::Verify if member.is_to_be_verified()? => {
             facts.verify(member.verify(facts).await?);
         }
