@@ -80,6 +80,10 @@ fn a_dry_run_warns_of_what_applications_would_lose() {
             "copy Article Copy --where views=1 --switch-alias Current".to_owned(),
             "will not see the rest",
         ),
+        (
+            "copy Article Copy --skip-vectors --switch-alias Current".to_owned(),
+            "will not see the rest",
+        ),
     ] {
         let ended = world.run(&format!("col {words} --dry-run")).with(0);
         assert!(ended.stderr.contains(says), "{ended:#?}");

@@ -195,10 +195,14 @@ impl Looked {
             subset,
             collection,
             switch_alias,
+            skip_vectors,
+            skip_references,
             ..
         } = &self.request;
         let is_part = subset.selects_objects()
             || !subset.properties.is_empty()
+            || *skip_vectors
+            || *skip_references
             || self.seen.chosen.len() < self.seen.tenants.len();
         if let Some(alias) = switch_alias.as_ref().filter(|_| is_part) {
             session.warn(&format!("only a part of `{collection}` is selected; applications that use `{alias}` will not see the rest"));
