@@ -266,3 +266,11 @@ fn a_merge_deactivates_only_tenants_that_it_has_created() {
         assert!(ended.stderr.contains("stay active"), "{ended:#?}");
     }
 }
+
+#[test]
+fn a_destination_in_place_of_a_collection_gets_the_name_of_the_flag() {
+    let world = World::with(5);
+    world.run("col backup Article").with(0);
+    let ended = world.run("backups ls s3://bucket/weaviate").with(2);
+    assert!(ended.stderr.contains("with --from"), "{ended:#?}");
+}

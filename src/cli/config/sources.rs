@@ -379,7 +379,7 @@ impl<'a> Sources<'a> {
             && chosen.name.origin != Origin::Default
         {
             warnings.push(format!(
-                "profile `{}` is for {}; its keys, headers and certificates are not used with {} ({})",
+                "profile `{}` is for {}, but the command uses {} ({}); the keys, headers and certificates of the profile are not used",
                 chosen.name.value,
                 chosen.address.as_ref().map(ToString::to_string).unwrap_or_default(),
                 self.url.value,

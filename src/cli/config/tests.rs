@@ -257,8 +257,8 @@ fn a_profiles_key_is_never_sent_to_another_server() {
     assert_eq!(
         elsewhere.warnings,
         [
-            "profile `prod` is for https://prod.example.com; its keys, headers and certificates are not used with \
-          http://evil:8080 (flag --url)"
+            "profile `prod` is for https://prod.example.com, but the command uses http://evil:8080 (flag --url); \
+          the keys, headers and certificates of the profile are not used"
         ]
     );
     let same = home.read(

@@ -112,6 +112,12 @@ impl Listing {
                 // The server capitalises the first letter of a name.
                 found.extend(all.get(name.as_str()));
             }
+            if pattern.contains('/') {
+                let message = format!("`{pattern}` is not the name of a collection");
+                return Err(
+                    Error::new(Kind::Usage, message).with_hint("pass a destination with --from")
+                );
+            }
             if found.is_empty() {
                 return Err(Error::new(
                     Kind::NotFound,
