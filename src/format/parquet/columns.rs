@@ -16,7 +16,6 @@ use super::{
 use crate::error::Result;
 use crate::format::Codec;
 use crate::model::{Definition, PropertyType};
-use crate::pipe::Buffers;
 
 /// The type of the column for a property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,8 +66,6 @@ pub struct Columns {
     pub(super) property_places: HashMap<String, usize>,
     pub(super) vector_places: HashMap<String, usize>,
     pub(super) settings: WriterProperties,
-    /// For the vectors of open row groups.
-    pub(super) buffers: Buffers,
 }
 
 impl Columns {
@@ -81,7 +78,6 @@ impl Columns {
             property_places: HashMap::default(),
             vector_places: HashMap::default(),
             settings: WriterProperties::default(),
-            buffers: Buffers::default(),
         };
         let mut fields = fixed_fields();
         let mut exact = Vec::new();
@@ -138,8 +134,9 @@ fn property_column(name: &str) -> String {
     }
 }
 
-/// The size at which a data page is closed. Small pages stay in the CPU cache while they are encoded.
-const PAGE_BYTES: usize = 64 << 10;
+/// The size at which a data page is closed. Small pages stay in the CPU cache while they are encoded, and smaller ones
+/// than this compress worse.
+const PAGE_BYTES: usize = 128 << 10;
 
 /// The storage settings of the columns. Vectors are not compressed: they hardly get smaller, and compressing them
 /// takes a third of the time of a part. See the measurements in `docs/reference/archive-format.md`.

@@ -2,33 +2,25 @@
 
 use std::sync::Arc;
 
-use arrow_array::RecordBatch;
-use arrow_array::cast::AsArray;
+use arrow_array::ArrayRef;
+use arrow_schema::Field;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::{ArrowColumnWriter, ArrowRowGroupWriterFactory, compute_leaves};
-use parquet::errors::Result;
+use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::KeyValue;
 use parquet::file::writer::SerializedFileWriter;
 
 use super::columns::{Columns, vectors};
 use super::vector_pages::VectorChunk;
 
-/// The number of encoded bytes at which a row group is closed.
-const ROW_GROUP: usize = 2 << 20;
-
 /// A Parquet file in memory that is being written.
 pub(super) struct FileWriter {
     columns: Arc<Columns>,
     file: SerializedFileWriter<Vec<u8>>,
     factory: ArrowRowGroupWriterFactory,
-    /// One chunk for each column, since each has a single leaf. Empty between two row groups.
-    group: Vec<Chunk>,
-}
-
-/// One column of the open row group.
-enum Chunk {
-    Vectors(VectorChunk),
-    Other(Box<ArrowColumnWriter>),
+    /// One writer for each column, since each has a single leaf. Empty between two row groups.
+    group: Vec<ArrowColumnWriter>,
+    group_size: usize,
 }
 
 impl FileWriter {
@@ -42,82 +34,69 @@ impl FileWriter {
             file,
             factory,
             group: Vec::new(),
+            group_size: 0,
         })
     }
 
-    /// The approximate size of the file in bytes, without its footer.
-    pub(super) fn size(&self) -> usize {
-        self.file.bytes_written() + self.group_size()
+    /// The size of the closed row groups, in bytes.
+    pub(super) fn closed_size(&self) -> usize {
+        self.file.bytes_written()
     }
 
-    /// Adds rows.
-    pub(super) fn write(&mut self, batch: &RecordBatch) -> Result<()> {
+    /// The approximate size of the open row group without its vectors, in bytes.
+    pub(super) fn group_size(&self) -> usize {
+        self.group_size
+    }
+
+    /// Adds rows to the open row group. `arrays` are the columns in the order of the schema, except those of type
+    /// `list<float32>`.
+    pub(super) fn write(&mut self, arrays: &[ArrayRef]) -> Result<()> {
         if self.group.is_empty() {
-            self.open_group(batch)?;
+            let number = self.file.flushed_row_groups().len();
+            self.group = self.factory.create_column_writers(number)?;
         }
-        let columns = self.columns.schema.fields().iter().zip(batch.columns());
-        for (chunk, (field, values)) in self.group.iter_mut().zip(columns) {
-            match chunk {
-                Chunk::Vectors(chunk) => chunk.add_page(values.as_list())?,
-                Chunk::Other(chunk) => {
-                    for leaf in compute_leaves(field, values)? {
-                        chunk.write(&leaf)?;
-                    }
-                }
+        let columns = self.columns.schema.fields().iter().zip(&mut self.group);
+        let columns = columns.filter(|(field, _)| !has_vectors(field));
+        self.group_size = 0;
+        for ((field, writer), values) in columns.zip(arrays) {
+            for leaf in compute_leaves(field, values)? {
+                writer.write(&leaf)?;
             }
-        }
-        if self.group_size() >= ROW_GROUP {
-            self.close_group()?;
+            self.group_size += writer.get_estimated_total_bytes();
         }
         Ok(())
     }
 
-    /// Writes the footer with this entry, and returns the bytes of the file.
-    pub(super) fn finish(mut self, note: KeyValue) -> Result<Vec<u8>> {
-        if !self.group.is_empty() {
-            self.close_group()?;
+    /// Completes the open row group, which has this number of rows. `vectors` are its columns of type
+    /// `list<float32>`, in the order of the schema.
+    pub(super) fn close_group<'a>(
+        &mut self,
+        rows: usize,
+        mut vectors: impl Iterator<Item = &'a mut VectorChunk>,
+    ) -> Result<()> {
+        let leaves = self.file.schema_descr().columns().to_vec();
+        let fields = self.columns.schema.fields().iter().zip(leaves);
+        let mut group = self.file.next_row_group()?;
+        for ((field, leaf), writer) in fields.zip(self.group.drain(..)) {
+            if has_vectors(field) {
+                let missing = || ParquetError::General(format!("no column `{}`", field.name()));
+                let chunk = vectors.next().ok_or_else(missing)?;
+                chunk.move_to(&mut group, leaf, rows)?;
+            } else {
+                writer.close()?.append_to_row_group(&mut group)?;
+            }
         }
+        self.group_size = 0;
+        group.close().map(drop)
+    }
+
+    /// Writes the footer with this entry, and returns the bytes of the file. No row group may be open.
+    pub(super) fn finish(mut self, note: KeyValue) -> Result<Vec<u8>> {
         self.file.append_key_value_metadata(note);
         self.file.into_inner()
     }
+}
 
-    fn group_size(&self) -> usize {
-        let sizes = self.group.iter().map(|chunk| match chunk {
-            Chunk::Vectors(chunk) => chunk.size(),
-            Chunk::Other(chunk) => chunk.get_estimated_total_bytes(),
-        });
-        sizes.sum()
-    }
-
-    /// The `first` rows show what share of the row group each column will take.
-    fn open_group(&mut self, first: &RecordBatch) -> Result<()> {
-        let writers = self
-            .factory
-            .create_column_writers(self.file.flushed_row_groups().len())?;
-        let leaves = self.file.schema_descr().columns().iter().zip(writers);
-        let (single, total) = (vectors(false), first.get_array_memory_size());
-        for ((leaf, writer), values) in leaves.zip(first.columns()) {
-            self.group.push(if *values.data_type() == single {
-                let expected = ROW_GROUP * values.get_array_memory_size() / total;
-                Chunk::Vectors(VectorChunk::new(
-                    leaf.clone(),
-                    self.columns.buffers.take(expected),
-                ))
-            } else {
-                Chunk::Other(Box::new(writer))
-            });
-        }
-        Ok(())
-    }
-
-    fn close_group(&mut self) -> Result<()> {
-        let mut group = self.file.next_row_group()?;
-        for chunk in self.group.drain(..) {
-            match chunk {
-                Chunk::Vectors(chunk) => chunk.append_to(&mut group)?,
-                Chunk::Other(chunk) => chunk.close()?.append_to_row_group(&mut group)?,
-            }
-        }
-        group.close().map(drop)
-    }
+fn has_vectors(field: &Field) -> bool {
+    *field.data_type() == vectors(false)
 }

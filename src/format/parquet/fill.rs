@@ -12,6 +12,7 @@ use super::columns::{Sort, element};
 use super::numbers::NumberStyle;
 use super::scalars::{Pieces, Scalars, again_as_long, offsets};
 use super::unwritable;
+use super::vector_pages::VectorChunk;
 use crate::error::Result;
 
 /// Text or null for each row; null if the row was not set.
@@ -180,61 +181,72 @@ fn list(ends: &[usize], values: ArrayRef, nulls: Option<NullBuffer>) -> Result<A
 }
 
 /// A column with vectors, or with lists of vectors.
-pub(super) struct VectorColumn {
-    numbers: Vec<f32>,
-    /// The end of each row, if the column has lists of vectors.
-    rows: Option<Vec<usize>>,
-    ends: Vec<usize>,
-    nulls: Nulls,
+pub(super) enum VectorColumn {
+    /// Collects a whole row group.
+    Single(VectorChunk),
+    Multi(MultiVectorColumn),
 }
 
 impl VectorColumn {
     pub(super) fn new(is_multi: &bool) -> Self {
-        VectorColumn {
-            numbers: Vec::new(),
-            rows: is_multi.then(Vec::new),
-            ends: Vec::new(),
-            nulls: Nulls::default(),
+        match is_multi {
+            true => VectorColumn::Multi(MultiVectorColumn::default()),
+            false => VectorColumn::Single(VectorChunk::default()),
         }
     }
 
-    /// Sets the vector of a row; false if the row already has one, or if the column has the other kind of vector.
-    pub(super) fn set(&mut self, row: usize, dimensions: Option<usize>, bytes: &[u8]) -> bool {
-        if dimensions.is_some() != self.rows.is_some() {
+    pub(super) fn single(&mut self) -> Option<&mut VectorChunk> {
+        match self {
+            VectorColumn::Single(chunk) => Some(chunk),
+            VectorColumn::Multi(_) => None,
+        }
+    }
+
+    pub(super) fn multi(&mut self) -> Option<&mut MultiVectorColumn> {
+        match self {
+            VectorColumn::Single(_) => None,
+            VectorColumn::Multi(column) => Some(column),
+        }
+    }
+}
+
+/// A column with lists of vectors.
+#[derive(Default)]
+pub(super) struct MultiVectorColumn {
+    numbers: Vec<f32>,
+    /// The end of each vector in `numbers`.
+    vector_ends: Vec<usize>,
+    /// The end of each row in `vector_ends`.
+    row_ends: Vec<usize>,
+    nulls: Nulls,
+}
+
+impl MultiVectorColumn {
+    /// Sets the vectors of a row, each with `dimensions` numbers; false if the row already has a value.
+    pub(super) fn set(&mut self, row: usize, dimensions: usize, bytes: &[u8]) -> bool {
+        if self.nulls.set(row).is_none() {
             return false;
         }
-        let Some(skipped) = self.nulls.set(row) else {
-            return false;
-        };
-        self.skip(skipped);
-        let (numbers, _) = bytes.as_chunks();
+        self.row_ends.resize(row, self.vector_ends.len());
+        let (before, (numbers, _)) = (self.numbers.len(), bytes.as_chunks());
         self.numbers
             .extend(numbers.iter().map(|number| f32::from_le_bytes(*number)));
-        if let (Some(rows), Some(dimensions)) = (&mut self.rows, dimensions) {
-            let before = rows.last().copied().unwrap_or(0);
-            let count = numbers.len() / dimensions;
-            rows.extend((1..=count).map(|row| before + row * dimensions));
-        }
-        self.skip(1);
+        let count = numbers.len() / dimensions;
+        self.vector_ends
+            .extend((1..=count).map(|vector| before + vector * dimensions));
+        self.row_ends.push(self.vector_ends.len());
         true
     }
 
-    /// Adds this number of entries that end at the current position.
-    fn skip(&mut self, rows: usize) {
-        let end = self.rows.as_ref().map_or(self.numbers.len(), Vec::len);
-        self.ends.resize(self.ends.len() + rows, end);
-    }
-
     pub(super) fn finish(&mut self, rows: usize) -> Result<ArrayRef> {
-        let (skipped, nulls) = self.nulls.finish(rows);
-        self.skip(skipped);
-        let mut values: ArrayRef = Arc::new(Float32Array::new(
-            again_as_long(&mut self.numbers).into(),
+        let (_, nulls) = self.nulls.finish(rows);
+        self.row_ends.resize(rows, self.vector_ends.len());
+        let numbers = Float32Array::new(again_as_long(&mut self.numbers).into(), None);
+        let vectors = list(
+            &again_as_long(&mut self.vector_ends),
+            Arc::new(numbers),
             None,
-        ));
-        if let Some(rows) = &mut self.rows {
-            values = list(&again_as_long(rows), values, None)?;
-        }
-        list(&again_as_long(&mut self.ends), values, nulls)
+        )?;
+        list(&again_as_long(&mut self.row_ends), vectors, nulls)
     }
 }

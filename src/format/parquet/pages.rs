@@ -1,4 +1,7 @@
-//! Pages that say that they are larger than any page is. The decoder allocates what a page says before it looks at its bytes.
+//! The headers of pages: writes those of vectors, and refuses those that claim a huge size.
+//!
+//! The decoder allocates what a header says before it looks at the bytes of the page. A header is the struct
+//! `PageHeader` of `parquet.thrift`, in the compact protocol of Thrift.
 
 use std::io::Read as _;
 
@@ -44,11 +47,46 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
     }
 }
 
+/// Starts a field of type i32 whose number follows that of the previous field.
+const NEXT_I32: u8 = 0x15;
+
+/// The header of an uncompressed data page of version 1 with plain values and run-length encoded levels.
+pub(super) fn plain_page_header(size: i32, entries: i32) -> Vec<u8> {
+    const DATA_PAGE: i32 = 0;
+    const PLAIN: i32 = 0;
+    const RLE: i32 = 3;
+    /// Starts the struct `data_page_header`, two fields after the stored size.
+    const DATA_PAGE_HEADER: u8 = 0x2c;
+    const END_OF_STRUCT: u8 = 0;
+    let mut header = Vec::new();
+    push_fields(&mut header, &[DATA_PAGE, size, size]);
+    header.push(DATA_PAGE_HEADER);
+    push_fields(&mut header, &[entries, PLAIN, RLE, RLE]);
+    header.extend([END_OF_STRUCT; 2]);
+    header
+}
+
+/// Appends consecutive fields whose values are not negative.
+fn push_fields(out: &mut Vec<u8>, values: &[i32]) {
+    for value in values {
+        out.push(NEXT_I32);
+        push_varint(out, u64::from(value.unsigned_abs()) << 1);
+    }
+}
+
+/// Appends a number of variable length without a sign.
+pub(super) fn push_varint(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
 /// What the header of a page says about its size once it is decoded; `None` if the bytes are no such header.
 ///
-/// It is a struct in the compact protocol of Thrift, whose first fields are two numbers: the type of the page and this size.
+/// Its first fields are two numbers: the type of the page and this size.
 fn decoded_size(header: &[u8]) -> Option<i64> {
-    const NEXT_I32: u8 = 0x15;
     let rest = header.strip_prefix(&[NEXT_I32])?;
     let (_, rest) = number(rest)?;
     let rest = rest.strip_prefix(&[NEXT_I32])?;

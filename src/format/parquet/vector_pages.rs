@@ -5,23 +5,21 @@
 //! ordinary data pages of version 1: two lists of run-length encoded levels, then the plain numbers. See
 //! <https://parquet.apache.org/docs/file-format/data-pages/>. Any other page is left to the library.
 
+use std::io::{Chain, Read};
 use std::sync::Arc;
 
-use arrow_array::ListArray;
-use arrow_array::cast::AsArray;
-use arrow_array::types::Float32Type;
 use bytes::Bytes;
 use parquet::basic::{Compression, Encoding};
-use parquet::column::page::{CompressedPage, Page, PageWriter};
+use parquet::column::page::Page;
 use parquet::column::writer::ColumnCloseResult;
-use parquet::errors::Result;
+use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
+use parquet::file::reader::{ChunkReader, Length};
 use parquet::file::serialized_reader::SerializedPageReader;
-use parquet::file::writer::{SerializedPageWriter, SerializedRowGroupWriter, TrackedWrite};
+use parquet::file::writer::SerializedRowGroupWriter;
 use parquet::schema::types::ColumnDescPtr;
 
-use super::pages::varint;
-use crate::pipe::Buffer;
+use super::pages::{plain_page_header, push_varint, varint};
 
 /// The repetition level of the first entry of a row.
 const NEW_ROW: u8 = 0;
@@ -32,76 +30,95 @@ const NULL: u8 = 0;
 /// The definition level of a number.
 const NUMBER: u8 = 2;
 
-/// The pages of one vector column in a row group.
+/// The vectors of one column in the open row group. They become a single page.
+#[derive(Default)]
 pub(super) struct VectorChunk {
-    column: ColumnDescPtr,
-    pages: Buffer,
-    rows: u64,
-    /// One for each number and for each row without a vector.
-    entries: i64,
+    /// The numbers of all vectors, as little-endian f32.
+    numbers: Vec<u8>,
+    /// The dimensions of each row up to the last vector; 0 stands for null.
+    lengths: Vec<usize>,
 }
 
 impl VectorChunk {
-    /// Collects its pages in the empty buffer `pages`.
-    pub(super) fn new(column: ColumnDescPtr, pages: Buffer) -> Self {
-        VectorChunk {
-            column,
-            pages,
-            rows: 0,
-            entries: 0,
+    /// Sets the vector of a row of the group; false if the row already has one.
+    pub(super) fn set(&mut self, row: usize, vector: &[u8]) -> bool {
+        if row < self.lengths.len() {
+            return false;
         }
+        self.lengths.resize(row, 0);
+        self.lengths.push(vector.len() / size_of::<f32>());
+        self.numbers.extend_from_slice(vector);
+        true
     }
 
-    /// The size of the pages, in bytes.
-    pub(super) fn size(&self) -> usize {
-        self.pages.len()
-    }
-
-    /// Adds one page. `vectors` is not a slice of a longer array, and an empty list is written as null.
-    pub(super) fn add_page(&mut self, vectors: &ListArray) -> Result<()> {
-        let lengths: Vec<usize> = vectors.offsets().lengths().collect();
-        let entries: usize = lengths.iter().map(|length| length.max(&1)).sum();
-        let numbers = vectors.values().as_primitive::<Float32Type>();
-        let data = [
-            &encode_levels(&lengths),
-            numbers.values().inner().as_slice(),
-        ]
-        .concat();
-        let size = data.len();
-        let page = Page::DataPage {
-            buf: data.into(),
-            num_values: entries.try_into()?,
-            encoding: Encoding::PLAIN,
-            def_level_encoding: Encoding::RLE,
-            rep_level_encoding: Encoding::RLE,
-            statistics: None,
+    /// Becomes the next column of a row group with this number of rows, and is empty afterwards.
+    pub(super) fn move_to(
+        &mut self,
+        group: &mut SerializedRowGroupWriter<'_, Vec<u8>>,
+        column: ColumnDescPtr,
+        rows: usize,
+    ) -> Result<()> {
+        self.lengths.resize(rows, 0);
+        // A row without a vector has an entry, too.
+        let entries: usize = self.lengths.iter().map(|length| length.max(&1)).sum();
+        let levels = encode_levels(&self.lengths);
+        let data_size = (levels.len() + self.numbers.len()).try_into()?;
+        let page = StoredPage {
+            head: &[plain_page_header(data_size, entries.try_into()?), levels].concat(),
+            numbers: &self.numbers,
         };
-        self.rows += lengths.len() as u64;
-        self.entries += entries as i64;
-        let mut pages = TrackedWrite::new(&mut *self.pages);
-        let mut writer = SerializedPageWriter::new(&mut pages);
-        writer.write_page(CompressedPage::new(page, size))?;
-        writer.close()
-    }
-
-    /// Becomes the next column of the row group.
-    pub(super) fn append_to(self, group: &mut SerializedRowGroupWriter<'_, Vec<u8>>) -> Result<()> {
-        let size = self.size();
-        let metadata = ColumnChunkMetaData::builder(self.column)
+        let metadata = ColumnChunkMetaData::builder(column)
             .set_encodings(vec![Encoding::PLAIN, Encoding::RLE])
-            .set_total_compressed_size(size as i64)
-            .set_total_uncompressed_size(size as i64)
-            .set_num_values(self.entries)
+            .set_total_compressed_size(page.len() as i64)
+            .set_total_uncompressed_size(page.len() as i64)
+            .set_num_values(entries as i64)
             .build()?;
         let closed = ColumnCloseResult {
-            bytes_written: size as u64,
-            rows_written: self.rows,
+            bytes_written: page.len(),
+            rows_written: rows as u64,
             metadata,
             bloom_filter: None,
             column_index: None,
             offset_index: None,
         };
-        group.append_column(&self.pages.share(), closed)
+        group.append_column(&page, closed)?;
+        if self.numbers.is_empty() {
+            // Otherwise each of many named vectors could keep the memory of a whole row group.
+            self.numbers.shrink_to_fit();
+        }
+        self.numbers.clear();
+        self.lengths.clear();
+        Ok(())
+    }
+}
+
+/// The bytes of a page, in two pieces so that the numbers need no extra copy.
+struct StoredPage<'a> {
+    /// The header and the levels.
+    head: &'a [u8],
+    numbers: &'a [u8],
+}
+
+impl Length for StoredPage<'_> {
+    fn len(&self) -> u64 {
+        (self.head.len() + self.numbers.len()) as u64
+    }
+}
+
+impl<'a> ChunkReader for StoredPage<'a> {
+    type T = Chain<&'a [u8], &'a [u8]>;
+
+    fn get_read(&self, start: u64) -> Result<Self::T> {
+        match start {
+            0 => Ok(self.head.chain(self.numbers)),
+            _ => Err(ParquetError::NYI("reading a part of a page".to_owned())),
+        }
+    }
+
+    fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes> {
+        let mut bytes = vec![0; length];
+        self.get_read(start)?.read_exact(&mut bytes)?;
+        Ok(bytes.into())
     }
 }
 
@@ -125,12 +142,8 @@ fn encode_runs(runs: impl Iterator<Item = (u8, usize)>) -> Vec<u8> {
         while let Some((_, more)) = runs.next_if(|(next, _)| *next == level) {
             count += more;
         }
-        let mut header = count << 1;
-        while header >= 0x80 {
-            encoded.push(header as u8 | 0x80);
-            header >>= 7;
-        }
-        encoded.extend([header as u8, level]);
+        push_varint(&mut encoded, (count as u64) << 1);
+        encoded.push(level);
     }
     [&(encoded.len() as u32).to_le_bytes()[..], &encoded].concat()
 }
@@ -205,6 +218,8 @@ fn vector_lengths(page: &[u8]) -> Option<Vec<usize>> {
 
 #[cfg(test)]
 mod tests {
+    use arrow_array::cast::AsArray;
+    use arrow_array::types::Float32Type;
     use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
     use proptest::prelude::*;
 
@@ -272,6 +287,14 @@ mod tests {
         assert_eq!(open(&part).metadata().num_row_groups(), 3);
         assert!(decoded_by_library(&part) == vectors);
         assert!(slice_vectors(&part, open(&part).metadata(), LEAF) == Some(vectors));
+    }
+
+    #[test]
+    fn missing_vectors_keep_their_rows_across_row_groups() {
+        let lengths: Vec<usize> = (0..3_000).map(|row| row % 3 % 2 * 1_536).collect();
+        let (vectors, part) = written(&lengths);
+        assert!(open(&part).metadata().num_row_groups() > 2);
+        assert!(decoded_by_library(&part) == vectors);
     }
 
     #[test]

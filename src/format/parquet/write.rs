@@ -1,11 +1,11 @@
 //! A visitor that writes pages to a Parquet file.
 //!
-//! Values are collected in columns and encoded when they reach 128 KiB. A row group is closed at two
-//! megabytes, whatever the length of the part. So a writer needs little memory besides the part itself.
+//! Values are collected in columns and encoded when they reach 128 KiB; plain vectors need no encoding. A row group is
+//! closed at two megabytes, whatever the length of the part. So a writer needs little memory besides the part itself.
 
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, RecordBatch, TimestampMillisecondArray};
+use arrow_array::{ArrayRef, TimestampMillisecondArray};
 use parquet::file::metadata::KeyValue;
 use serde_json::json;
 
@@ -24,6 +24,8 @@ use crate::pipe::{Vector, Visit, check_length, decode_vector};
 /// The number of collected bytes at which values are encoded. With larger chunks and pages, the allocator keeps returning
 /// memory to the system, and a backup takes a tenth longer.
 const CHUNK: usize = 128 << 10;
+/// The number of bytes at which a row group is closed.
+const ROW_GROUP: usize = 2 << 20;
 /// The estimated size of an object besides its values: id, times and nulls.
 const ROW_BYTES: usize = 64;
 
@@ -38,7 +40,12 @@ pub struct PartWriter {
     numbers: NumberStyle,
     /// The number of complete objects that are not encoded yet.
     rows: usize,
+    /// Their size without plain vectors.
     bytes: usize,
+    /// The number of complete objects in the open row group, encoded or not.
+    group_rows: usize,
+    /// The size of their plain vectors.
+    vector_bytes: usize,
     is_inside: bool,
     ids: Pieces,
     created: Vec<i64>,
@@ -64,6 +71,8 @@ impl PartWriter {
             numbers: NumberStyle::default(),
             rows: 0,
             bytes: 0,
+            group_rows: 0,
+            vector_bytes: 0,
             is_inside: false,
             ids: Pieces::default(),
             created: Vec::new(),
@@ -77,13 +86,20 @@ impl PartWriter {
 
     /// The approximate size of the part in bytes if it ended now.
     pub fn size(&self) -> usize {
-        self.file.as_ref().map_or(0, FileWriter::size) + self.bytes
+        self.file.as_ref().map_or(0, FileWriter::closed_size) + self.group_size()
+    }
+
+    fn group_size(&self) -> usize {
+        self.file.as_ref().map_or(0, FileWriter::group_size) + self.bytes + self.vector_bytes
     }
 
     /// Completes the file and returns its bytes. It may be called again. A part without objects has the same columns.
     pub fn finish(&mut self) -> Result<&[u8]> {
         if self.stored.is_empty() {
-            self.encode()?;
+            if self.is_inside {
+                return Err(unwritable("the last object is incomplete"));
+            }
+            self.close_group()?;
             let note = json!({"version": VERSION, "numbers": self.numbers.name()});
             let note = KeyValue::new(NOTE.to_owned(), note.to_string());
             self.stored = self.take_file()?.finish(note).map_err(unwritable)?;
@@ -94,7 +110,7 @@ impl PartWriter {
     /// Discards the part and keeps its memory. The next object starts a new part.
     pub fn restart(&mut self) {
         let mut stored = std::mem::take(&mut self.stored);
-        if self.is_inside || self.rows > 0 || self.file.is_some() {
+        if self.is_inside || self.group_rows > 0 || self.file.is_some() {
             *self = PartWriter::new(self.columns.clone());
         }
         stored.clear();
@@ -115,16 +131,28 @@ impl PartWriter {
             return Ok(());
         }
         let mut file = self.take_file()?;
-        let arrays = self.arrays()?;
-        let batch =
-            RecordBatch::try_new(self.columns.schema.clone(), arrays).map_err(unwritable)?;
+        file.write(&self.arrays()?).map_err(unwritable)?;
         (self.rows, self.bytes) = (0, 0);
-        file.write(&batch).map_err(unwritable)?;
         self.file = Some(file);
         Ok(())
     }
 
-    /// The columns in the order of the schema.
+    /// Completes the open row group, if there is one.
+    fn close_group(&mut self) -> Result<()> {
+        if self.group_rows == 0 {
+            return Ok(());
+        }
+        self.encode()?;
+        let mut file = self.take_file()?;
+        let vectors = self.vectors.iter_mut().filter_map(VectorColumn::single);
+        file.close_group(self.group_rows, vectors)
+            .map_err(unwritable)?;
+        (self.group_rows, self.vector_bytes) = (0, 0);
+        self.file = Some(file);
+        Ok(())
+    }
+
+    /// The columns in the order of the schema, except plain vectors.
     fn arrays(&mut self) -> Result<Vec<ArrayRef>> {
         let rows = self.rows;
         let time = |times: &mut Vec<i64>| -> ArrayRef {
@@ -136,12 +164,11 @@ impl PartWriter {
             time(&mut self.created),
             time(&mut self.updated),
             self.tenants.finish(rows)?,
-            self.vectors[0].finish(rows)?,
         ];
         for property in &mut self.properties {
             arrays.push(property.finish(rows)?);
         }
-        for vector in &mut self.vectors[1..] {
+        for vector in self.vectors.iter_mut().filter_map(VectorColumn::multi) {
             arrays.push(vector.finish(rows)?);
         }
         for exact in self.properties.iter_mut().filter_map(|one| one.exact()) {
@@ -213,9 +240,13 @@ impl Visit for PartWriter {
             self.extra.set(self.rows, &json);
         }
         self.rows += 1;
+        self.group_rows += 1;
         self.bytes += ROW_BYTES;
-        match self.bytes >= CHUNK {
-            true => self.encode(),
+        if self.bytes >= CHUNK {
+            self.encode()?;
+        }
+        match self.group_size() >= ROW_GROUP {
+            true => self.close_group(),
             false => Ok(()),
         }
     }
@@ -245,15 +276,21 @@ impl PartWriter {
         if bytes.is_empty() {
             return Ok(());
         }
-        self.bytes += bytes.len();
         let place = match name {
             None => Some(0),
             Some(name) => self.columns.vector_places.get(name).copied(),
         };
-        let is_taken = match place.and_then(|place| self.vectors.get_mut(place)) {
-            Some(column) => column.set(self.rows, dimensions, bytes),
-            None => false,
+        let column = place.and_then(|place| self.vectors.get_mut(place));
+        let (is_taken, size) = match (column, dimensions) {
+            (Some(VectorColumn::Single(chunk)), None) => {
+                (chunk.set(self.group_rows, bytes), &mut self.vector_bytes)
+            }
+            (Some(VectorColumn::Multi(column)), Some(dimensions)) => {
+                (column.set(self.rows, dimensions, bytes), &mut self.bytes)
+            }
+            _ => (false, &mut self.bytes),
         };
+        *size += bytes.len();
         match is_taken {
             true => Ok(()),
             false => self.unknown.add_vector(name, vector),
