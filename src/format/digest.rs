@@ -127,7 +127,11 @@ impl Digester {
     fn sort(&mut self) {
         let body = &self.body;
         let name = |member: &(Range<usize>, Range<usize>)| &body[member.0.clone()];
-        if self.members.is_sorted_by(|one, two| name(one) <= name(two)) {
+        // Names usually differ in their first bytes, so a loop is faster than a call of memcmp.
+        if self
+            .members
+            .is_sorted_by(|one, two| name(one).iter().le(name(two)))
+        {
             return;
         }
         self.members.sort_by(|one, two| name(one).cmp(name(two)));

@@ -13,6 +13,9 @@ pub const TOO_DEEP: &str = "is nested 128 levels deep or more";
 /// True if the JSON text has [`DEPTH_LIMIT`] levels or more. Works without recursion.
 pub fn is_too_deep(json: &str) -> bool {
     let bytes = json.as_bytes();
+    if bytes.len() < DEPTH_LIMIT {
+        return false;
+    }
     // Most values have fewer brackets than the limit. Counting them first avoids a second pass.
     let openings = memchr::memchr2_iter(b'{', b'[', bytes).take(DEPTH_LIMIT);
     openings.count() == DEPTH_LIMIT && depth(bytes) >= DEPTH_LIMIT

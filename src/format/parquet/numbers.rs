@@ -3,7 +3,7 @@
 //! For a whole `number`, the server's REST API writes `1`, while its gRPC API returns an f64, which this program
 //! writes as `1.0`. A part uses one of these styles for all its numbers, so that both can be restored unchanged.
 
-use std::fmt::Write;
+use std::fmt::{self, Write};
 
 use jiff::Timestamp;
 
@@ -41,11 +41,7 @@ impl NumberStyle {
             .parse()
             .ok()
             .filter(|number: &f64| number.is_finite())?;
-        let fits = |style: NumberStyle| {
-            let mut text = String::with_capacity(32);
-            style.write(number, &mut text);
-            text == token
-        };
+        let fits = |style: NumberStyle| is_written(token, |out| style.write_to(number, out));
         match self {
             NumberStyle::Open => match (fits(NumberStyle::Point), fits(NumberStyle::Whole)) {
                 (true, true) => {}
@@ -61,20 +57,38 @@ impl NumberStyle {
 
     /// Appends a finite number.
     pub(super) fn write(self, number: f64, out: &mut String) {
+        let outcome = self.write_to(number, out);
+        debug_assert!(outcome.is_ok(), "writing to memory cannot fail");
+    }
+
+    fn write_to(self, number: f64, out: &mut impl Write) -> fmt::Result {
         let size = number.abs();
-        let outcome = match self {
+        match self {
             NumberStyle::Open | NumberStyle::Point => {
-                out.push_str(zmij::Buffer::new().format_finite(number));
-                Ok(())
+                out.write_str(zmij::Buffer::new().format_finite(number))
             }
             NumberStyle::Whole if size >= 1e21 => {
-                let text = format!("{number:e}");
-                write!(out, "{}", text.replace('e', "e+"))
+                out.write_str(&format!("{number:e}").replace('e', "e+"))
             }
             NumberStyle::Whole if size < 1e-6 && size > 0.0 => write!(out, "{number:e}"),
             NumberStyle::Whole => write!(out, "{number}"),
-        };
-        debug_assert!(outcome.is_ok(), "writing to memory cannot fail");
+        }
+    }
+}
+
+/// True if `write` writes exactly this text. Allocates nothing.
+fn is_written(text: &str, write: impl FnOnce(&mut Expected<'_>) -> fmt::Result) -> bool {
+    let mut rest = Expected(text);
+    write(&mut rest).is_ok() && rest.0.is_empty()
+}
+
+/// The text that is still to be written. Writing anything else fails.
+struct Expected<'a>(&'a str);
+
+impl Write for Expected<'_> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.0 = self.0.strip_prefix(text).ok_or(fmt::Error)?;
+        Ok(())
     }
 }
 
@@ -91,9 +105,7 @@ pub(super) fn read_date(text: &str) -> Option<i64> {
     }
     let date: Timestamp = text.parse().ok()?;
     let nanoseconds = i64::try_from(date.as_nanosecond()).ok()?;
-    let mut written = String::with_capacity(32);
-    write_date(nanoseconds, &mut written);
-    (written == text).then_some(nanoseconds)
+    is_written(text, |out| write!(out, "{date}")).then_some(nanoseconds)
 }
 
 /// Appends the date for this number of nanoseconds since 1970.

@@ -155,7 +155,10 @@ impl FoundPage {
             &self.message[self.objects[index].properties.clone()],
             &mut scratch.members,
         )?;
-        scratch.members.sort_unstable_by_key(|(name, _)| *name);
+        // Names usually differ in their first bytes, so a loop is faster than a call of memcmp.
+        scratch
+            .members
+            .sort_unstable_by(|(one, _), (two, _)| one.bytes().cmp(two.bytes()));
         for (name, value) in &scratch.members {
             if !visit.needs_property(name) {
                 continue;

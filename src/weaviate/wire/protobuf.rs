@@ -169,6 +169,8 @@ pub(in crate::weaviate) trait Add {
     fn add_number(&mut self, field: u32, value: u64);
     fn add_double(&mut self, field: u32, value: f64);
     fn add_bytes(&mut self, field: u32, bytes: &[u8]);
+    /// Adds one field that holds these pieces, one after the other.
+    fn add_pieces(&mut self, field: u32, pieces: &[&[u8]]);
     /// Adds a nested message that `fill` writes.
     fn add_message<T>(&mut self, field: u32, fill: impl FnOnce(&mut Vec<u8>) -> T) -> T;
 }
@@ -204,6 +206,14 @@ impl Add for Vec<u8> {
         self.tag(field, 2);
         self.varint(bytes.len() as u64);
         self.extend_from_slice(bytes);
+    }
+
+    fn add_pieces(&mut self, field: u32, pieces: &[&[u8]]) {
+        self.tag(field, 2);
+        self.varint(pieces.iter().map(|piece| piece.len() as u64).sum());
+        pieces
+            .iter()
+            .for_each(|piece| self.extend_from_slice(piece));
     }
 
     fn add_message<T>(&mut self, field: u32, fill: impl FnOnce(&mut Vec<u8>) -> T) -> T {

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use uuid::Uuid;
 
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Key, plain_json_string};
@@ -74,7 +75,11 @@ impl WriteObject for GrpcObject {
         self.head.clear();
         self.properties.clear();
         self.vectors.clear();
-        self.head.add_bytes(1, key.id.to_string().as_bytes());
+        let mut id = Uuid::encode_buffer();
+        let id = Uuid::from_bytes(key.id.0)
+            .hyphenated()
+            .encode_lower(&mut id);
+        self.head.add_bytes(1, id.as_bytes());
         self.head.add_bytes(4, collection.as_str().as_bytes());
         if let Some(tenant) = key.tenant.name() {
             self.head.add_bytes(5, tenant.as_bytes());
@@ -123,12 +128,10 @@ impl WriteObject for GrpcObject {
     fn end(&mut self, request: &mut Vec<u8>) {
         const OBJECTS: u32 = 1;
         const PROPERTIES: u32 = 3;
-        request.add_message(OBJECTS, |object| {
-            object.extend_from_slice(&self.head);
-            // Written even if it is empty: without the message, the object would have no properties at all.
-            object.add_message(PROPERTIES, |properties| self.properties.write(properties));
-            object.extend_from_slice(&self.vectors);
-        });
+        // Written even if it is empty: without the message, the object would have no properties at all.
+        self.head
+            .add_message(PROPERTIES, |properties| self.properties.write(properties));
+        request.add_pieces(OBJECTS, &[&self.head, &self.vectors]);
     }
 }
 
