@@ -144,8 +144,11 @@ fn another_source_or_target_with_the_same_name_is_never_taken_for_that_of_the_jo
             let before = other.writes().len();
             let job = world.unfinished().unwrap();
             let way = way.replace("COPY", &words).replace("JOB", &job);
-            world.run(&way).with(code);
+            let ended = world.run(&way).with(code);
             if !is_source {
+                if !way.contains("--dry-run") {
+                    assert!(!ended.stderr.contains("pass --restart"), "{ended:#?}");
+                }
                 assert_eq!(other.writes().len(), before, "{way}");
                 assert_eq!(other.store().count("Article"), 90, "{way}");
             }
@@ -175,8 +178,10 @@ fn an_object_deleted_before_its_batch_is_repeated_is_no_loss() {
 #[test]
 fn copies_that_cannot_work_are_refused_before_anything_is_written() {
     let (world, other) = (World::with(10), World::with(10));
+    let itself = to(&world, "--merge --force").replace("127.0.0.1", "localhost");
     for (words, code) in [
         ("col copy Article Article".to_owned(), 2),
+        (itself, 2),
         ("col copy Article ./a.json".to_owned(), 2),
         ("col copy Nine Ten".to_owned(), 10),
         (to(&other, ""), 7),
@@ -188,6 +193,51 @@ fn copies_that_cannot_work_are_refused_before_anything_is_written() {
         assert_eq!((world.writes().len(), other.writes().len()), (0, 0));
     }
     world.run(&to(&other, "--merge --force")).with(0);
+}
+
+#[test]
+fn a_pattern_without_a_target_server_names_the_missing_flag() {
+    let ended = World::with(1).run("col copy Art* Copy").with(2);
+    assert!(ended.stderr.contains("needs --to"), "{ended:#?}");
+}
+
+#[test]
+fn a_merge_into_the_source_under_another_address_is_refused() {
+    for world in [World::with(10), with_tenants()] {
+        for rest in ["--force", "--dry-run"] {
+            let words = to(&world, &format!("--merge --skip-inactive {rest}"));
+            // Connections to this address reach the loopback interface.
+            let ended = world.run(&words.replace("127.0.0.1", "0.0.0.0")).with(2);
+            assert!(ended.stderr.contains("the same collection"), "{ended:#?}");
+        }
+        assert!(world.writes().is_empty());
+    }
+}
+
+#[test]
+fn a_merge_into_an_earlier_copy_with_tenants_is_allowed() {
+    let (world, other) = (with_tenants(), empty());
+    other.store().advance_clock(Duration::from_secs(1));
+    let ended = world.run(&to(&other, "--skip-inactive")).with(0);
+    let server = format!("writes to {}", other.sandbox.url());
+    assert!(ended.stderr.contains(&server), "{ended:#?}");
+    world
+        .run(&to(&other, "--skip-inactive --merge --force"))
+        .with(0);
+}
+
+#[test]
+fn a_merge_into_the_target_of_an_unfinished_job_is_refused_until_that_is_cancelled() {
+    let world = World::with(120);
+    world.store().fill("Other", 10, 4, 2);
+    let first = "col copy Article Copy --batch-size 20 --workers 1";
+    world.run_killed(first, 3, BATCH, Moment::Before);
+    let (job, before) = (world.unfinished().unwrap(), world.store().count("Copy"));
+    let ended = world.run("col copy Other Copy --merge --force").with(8);
+    assert!(ended.stderr.contains(&job.to_string()), "{ended:#?}");
+    assert_eq!(world.store().count("Copy"), before);
+    world.run(&format!("jobs cancel {job}")).with(0);
+    world.run("col copy Other Copy --merge --force").with(0);
 }
 
 #[test]

@@ -191,9 +191,11 @@ fn nothing_is_deleted_at_the_address_in_the_environment_if_the_command_names_ano
     world
         .run("col rm Article --force --env-file profile")
         .with(2);
-    world
-        .run("col copy Article Copy --block-writes --profile other")
-        .with(2);
+    for flag in ["--block-writes", "--switch-alias Current"] {
+        world
+            .run(&format!("col copy Article Copy {flag} --profile other"))
+            .with(2);
+    }
     assert!(world.writes().is_empty());
     let shown = world.run("config show --env-file env").with(0);
     assert!(!shown.stdout.contains("WEAVIATE_API_KEY"), "{shown:#?}");

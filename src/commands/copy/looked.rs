@@ -7,7 +7,6 @@ use std::time::Duration;
 use crate::commands::copy::CopyRequest;
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::first;
-use crate::commands::lookup;
 use crate::commands::lookup::Found;
 use crate::commands::obligations::definition::active;
 use crate::commands::session::Session;
@@ -16,6 +15,7 @@ use crate::commands::target::{
     BadReference, Existing, Wanted, Words, bad_reference, check_lacks, check_modules, has_aliases,
     to_server, warn_of_erased,
 };
+use crate::commands::{identity, lookup};
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::pipe::Selection;
@@ -40,7 +40,7 @@ impl Ends {
         let target = Arc::new(Client::new(&first(requests)?.target, Role::Target)?);
         let writes_source =
             |one: &&CopyRequest| requests.iter().any(|it| it.collection == one.name);
-        if source.address() == target.address()
+        if identity::is_same_address(&source, &target)
             && let Some(request) = requests.iter().find(writes_source)
         {
             return Err(Error::new(
@@ -199,14 +199,42 @@ impl Looked {
             skip_references,
             ..
         } = &self.request;
-        let is_part = subset.selects_objects()
+        let is_selected = subset.selects_objects()
             || !subset.properties.is_empty()
-            || *skip_vectors
-            || *skip_references
             || self.seen.chosen.len() < self.seen.tenants.len();
-        if let Some(alias) = switch_alias.as_ref().filter(|_| is_part) {
-            session.warn(&format!("only a part of `{collection}` is selected; applications that use `{alias}` will not see the rest"));
+        let parts = [
+            (is_selected, "what is not selected"),
+            (*skip_vectors, "the vectors"),
+            (*skip_references, "the references"),
+        ];
+        let left_out = parts.into_iter().filter(|(is_left_out, _)| *is_left_out);
+        let left_out: Vec<&str> = left_out.map(|(_, part)| part).collect();
+        if let Some(alias) = switch_alias.as_ref().filter(|_| !left_out.is_empty()) {
+            let left_out = left_out.join(", ");
+            session.warn(&format!("only a part of `{collection}` is copied; applications that use `{alias}` will not see the rest: {left_out}"));
         }
+    }
+
+    /// Refuses a target that is a source under another address: the copy would overwrite new writes with what it has
+    /// read before.
+    async fn check_is_no_source(&self, session: &Session, group: &[Looked]) -> Result<()> {
+        let (name, Ends { source, target, .. }) = (&self.request.name, &self.ends);
+        let Some(namesake) = group.iter().find(|it| it.request.collection == *name) else {
+            return Ok(());
+        };
+        let marks = namesake.seen.marks(session, name, source).await?;
+        let policy = session.context().policy;
+        let same = identity::ask(&policy, target, name, &marks).await?;
+        if !same.is_yes() || identity::are_different_clusters(&policy, source, target).await? {
+            return Ok(());
+        }
+        let (one, two) = (source.address(), target.address());
+        Err(Error::new(
+            Kind::Usage,
+            format!("source and target are the same collection: `{name}` at {one} and at {two}"),
+        )
+        .with_kept("nothing was written")
+        .with_hint("check both addresses; if one server is a physical copy of the other, use `col backup` and `col restore --merge`"))
     }
 
     /// References stay within their tenant, so the server refuses them if the other collection lacks it.
@@ -262,6 +290,9 @@ impl Looked {
             policy.run("check the permissions of the key", look).await?;
         }
         self.check_skipped_tenants(group)?;
+        if request.merge {
+            self.check_is_no_source(session, group).await?;
+        }
         let own: Vec<_> = group
             .iter()
             .map(|it| (&it.request.name, &it.fitted.definition))

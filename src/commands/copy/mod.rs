@@ -27,6 +27,7 @@ use super::subset::Subset;
 use super::target::{Reshape, Rules, Target, Words, subject_of, with_complete};
 use crate::commands::session::Running;
 use crate::error::{Error, Result};
+use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::Reached;
 use crate::model::CollectionName;
@@ -183,6 +184,7 @@ async fn look_and_copy(
             plan::questions::check_cost(looked)?;
         }
     }
+    note_servers(session, &request::first(&group)?.ends);
     let subject = subject_of(&identity.targets().collect::<Vec<&str>>());
     let claimed = Box::pin(claim(session, identity, &group, earlier)).await?;
     let verb = verb(session, group, &claimed)?;
@@ -195,6 +197,15 @@ async fn look_and_copy(
     match outcome {
         Ok(summary) => verb.complete_report().map(|()| summary.into()),
         Err(error) => Err(give_up(verb, error).await),
+    }
+}
+
+/// Names both servers if they differ, because either address may come from the environment.
+fn note_servers(session: &Session, ends: &Ends) {
+    let (source, target) = (ends.source.address(), ends.target.address());
+    if source != target {
+        let note = format!("the copy reads from {source} and writes to {target}");
+        session.reporter.event(&Event::Note(&note));
     }
 }
 

@@ -106,7 +106,7 @@ impl Created {
                 self.name
             ),
         )
-        .with_hint(format!("run `elysiactl jobs cancel {}`, then use another name or delete the collection at {} yourself", state.job, state.address.as_deref().unwrap_or("the target")))
+        .with_hint(cancel_hint(state))
     }
 
     /// Removes the collection. The caller has just identified it.
@@ -120,6 +120,14 @@ impl Created {
             .run("remove the collection", || client.delete(name))
             .await
     }
+}
+
+/// What to do if the collection that a job has created may have been replaced.
+pub(super) fn cancel_hint(state: &State) -> String {
+    let (job, server) = (&state.job, state.address.as_deref().unwrap_or("the target"));
+    format!(
+        "run `elysiactl jobs cancel {job}`, then use another name or delete the collection at {server} yourself"
+    )
 }
 
 /// `jobs cancel`: restores the settings of the targets. Those that the job created are removed on request. `kept`

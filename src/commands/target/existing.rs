@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use crate::commands::identity::{Continue, Marks, Same, ask, may_continue, record_move, refused};
 use crate::commands::obligations;
 use crate::commands::session::Session;
+use crate::commands::target::created::cancel_hint;
 use crate::commands::target::{Created, Rules, check_merge};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -65,6 +66,7 @@ impl Existing<'_> {
                 })
             }
             Collection::Found(found) => {
+                self.check_is_not_being_filled()?;
                 if let Some(wanted) = self.wanted {
                     check_merge(self.session, self.rules, name, (wanted, found))?;
                 }
@@ -75,6 +77,24 @@ impl Existing<'_> {
             }
             Collection::Missing => Ok(()),
         }
+    }
+
+    /// Refuses to merge into a collection that another job has created and still fills. That job would take the merged
+    /// objects for its own, and end with success.
+    fn check_is_not_being_filled(&self) -> Result<()> {
+        let creator = self.unfinished_creator()?;
+        let Some(State { job, spec, .. }) = creator.filter(|it| !it.spec.identity.merge) else {
+            return Ok(());
+        };
+        let (name, source) = (self.name, spec.identity.source);
+        Err(Error::new(
+            Kind::Mismatch,
+            format!("job {job} is unfinished and fills `{name}` from `{source}`"),
+        )
+        .with_kept("nothing was written")
+        .with_hint(format!(
+            "finish it with `elysiactl jobs resume {job}`, or end it with `elysiactl jobs cancel {job}`, which keeps the collection"
+        )))
     }
 
     /// The unfinished job that created the collection, for example from an archive that was moved since.
@@ -154,6 +174,10 @@ impl Existing<'_> {
             _ => true,
         };
         let is_claimed = Created::claim(&folder.obligations()?, name).is_some();
+        // A restart would have to delete the collection, which is not the job's.
+        if let (Same::No(why), true) = (&same, is_claimed) {
+            return Err(refused(state, why).with_hint(cancel_hint(state)));
+        }
         match may_continue(session, (state, client), &same, has_committed)? {
             Continue::AsItIs => {
                 record_move(session, folder, state, client, name, &same).await?;

@@ -127,9 +127,10 @@ fn shards(class: &Class) -> Vec<Value> {
 }
 
 /// A node that is away is not listed, but the other nodes still count it as a member.
-pub(in crate::sandbox) fn statistics(call: &Call<'_>) -> Answer {
+pub(in crate::sandbox) fn statistics(call: &Call<'_>, host: &str) -> Answer {
     let members = (1..=1 + call.settings.lost_nodes).map(|number| format!("node{number}"));
-    let known: Vec<Value> = members.map(|id| json!({"id": id, "suffrage": 0})).collect();
+    let member = |id| json!({"address": host, "id": id, "suffrage": 0});
+    let known: Vec<Value> = members.map(member).collect();
     let node = json!({
         "name": "node1", "status": "HEALTHY", "ready": true, "raft": {"latestConfiguration": known},
     });

@@ -4,6 +4,7 @@
 //! and counts; a job never continues in this case. If a shard has fewer replicas than configured, the others answer.
 //! Writes and deletions then reach only those, and objects that only the lost replica has are not seen.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use serde::Deserialize;
@@ -121,6 +122,13 @@ impl Client {
         Ok(members.statistics.len() == 1 && members.away().is_empty())
     }
 
+    /// The addresses under which the nodes of the cluster know each other; empty if the key may not read them.
+    pub(crate) async fn node_addresses(&self) -> Result<BTreeSet<String>> {
+        let members = self.members().await?;
+        let addresses = members.statistics.iter().flat_map(|it| it.known("address"));
+        Ok(addresses.map(str::to_owned).collect())
+    }
+
     async fn members(&self) -> Result<Members> {
         let reply = match self.get("cluster/statistics").await {
             Err(error) if error.is_transient() => return Err(error),
@@ -156,14 +164,14 @@ impl Member {
         !matches!(self.status.as_deref(), Some("UNAVAILABLE" | "TIMEOUT"))
     }
 
-    /// The members that this node knows, including itself.
-    fn known(&self) -> impl Iterator<Item = &str> {
+    /// One field of each member that this node knows, including itself.
+    fn known(&self, field: &'static str) -> impl Iterator<Item = &str> {
         let all = self
             .raft
             .get("latestConfiguration")
             .and_then(Value::as_array);
-        let ids = all.into_iter().flatten().filter_map(|one| one.get("id"));
-        ids.filter_map(Value::as_str)
+        let members = all.into_iter().flatten();
+        members.filter_map(move |member| member.get(field)?.as_str())
     }
 }
 
@@ -173,7 +181,11 @@ impl Members {
         let there = || self.statistics.iter().filter(|member| member.is_there());
         let is_there = |name: &str| there().any(|member| member.name.as_deref() == Some(name));
         let listed = self.statistics.iter().filter_map(|one| one.name.as_deref());
-        let known = self.statistics.iter().flat_map(Member::known).chain(listed);
+        let known = self
+            .statistics
+            .iter()
+            .flat_map(|it| it.known("id"))
+            .chain(listed);
         let mut away: Vec<String> = known
             .filter(|name| !is_there(name))
             .map(str::to_owned)

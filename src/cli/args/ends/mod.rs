@@ -11,7 +11,7 @@ use clap::Args;
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Server of B")]
 pub struct TargetArgs {
-    /// Address of B's server [default: the server of A]
+    /// Address of B's server [default: that of B's profile, else as for any command]
     #[arg(long, value_name = "URL", group = "target_server")]
     pub target_url: Option<String>,
     /// Address of its gRPC [default: derived from --target-url]

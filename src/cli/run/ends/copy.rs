@@ -42,7 +42,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         typed: &target_text,
         first: one.profile().map(|profile| (profile, source_text.as_str())),
     };
-    let purpose = match args.merge {
+    let purpose = match args.merge || !args.switch_alias.is_empty() {
         true => Purpose::Destroy,
         false => Purpose::Write,
     };

@@ -20,6 +20,12 @@ pub(super) struct Names {
 /// Both ends as typed. With `--to` they name only servers.
 pub(super) fn ends(args: &CopyArgs) -> Result<(Written, Written)> {
     if let (None, [source, target]) = (&args.to, &args.ends[..]) {
+        if source.contains(['*', '?']) && !source.contains('/') {
+            return Err(
+                refused(format!("`{source}` is a pattern, which needs --to"))
+                    .with_hint("name the target server with --to, or one collection as the source"),
+            );
+        }
         return Ok((Written::parse(source)?, Written::parse(target)?));
     }
     let mut profiles = args.ends.iter().map(|end| split(end).0);
