@@ -217,7 +217,6 @@ fn a_merge_into_the_source_under_another_address_is_refused() {
 #[test]
 fn a_merge_into_an_earlier_copy_with_tenants_is_allowed() {
     let (world, other) = (with_tenants(), empty());
-    other.store().advance_clock(Duration::from_secs(1));
     let ended = world.run(&to(&other, "--skip-inactive")).with(0);
     let server = format!("writes to {}", other.sandbox.url());
     assert!(ended.stderr.contains(&server), "{ended:#?}");

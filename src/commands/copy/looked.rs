@@ -40,7 +40,7 @@ impl Ends {
         let target = Arc::new(Client::new(&first(requests)?.target, Role::Target)?);
         let writes_source =
             |one: &&CopyRequest| requests.iter().any(|it| it.collection == one.name);
-        if identity::is_same_address(&source, &target)
+        if source.address() == target.address()
             && let Some(request) = requests.iter().find(writes_source)
         {
             return Err(Error::new(

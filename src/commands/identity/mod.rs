@@ -29,7 +29,7 @@ use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions
 pub(super) use activation::ask_activating;
 pub(super) use guard::Guard;
 pub(super) use marks::{LastDeletion, Left, Marks, Witness};
-pub(super) use place::{are_different_clusters, check_address, is_same_address};
+pub(super) use place::{are_different_clusters, check_address};
 pub use source::as_source;
 pub(super) use source::{note_source, record_source_move};
 pub(super) use witness::{MAX_FIRST_WITNESSES, first_witnesses};

@@ -27,11 +27,6 @@ pub(in crate::commands) fn check_address(
     }
 }
 
-/// True if both clients connect to the same address. All names of this machine's loopback address count as equal.
-pub(in crate::commands) fn is_same_address(one: &Client, two: &Client) -> bool {
-    with_localhost(one.address()) == with_localhost(two.address())
-}
-
 /// True if the servers are proven to be different clusters: both name their nodes, and they have none in common. Only
 /// this tells a collection from its copy on a server that was restored from a physical backup.
 pub(in crate::commands) async fn are_different_clusters(
@@ -46,20 +41,6 @@ pub(in crate::commands) async fn are_different_clusters(
         .run("list the nodes", || two.node_addresses())
         .await?;
     Ok(!one.is_empty() && !two.is_empty() && one.is_disjoint(&two))
-}
-
-/// The address with `localhost` instead of a loopback address. Other names are not resolved, because different servers
-/// behind one proxy share an IP address.
-fn with_localhost(address: &str) -> String {
-    for host in ["127.0.0.1", "[::1]"] {
-        if let Some((scheme, rest)) = address.split_once("://")
-            && let Some(rest) = rest.strip_prefix(host)
-            && (rest.is_empty() || rest.starts_with([':', '/']))
-        {
-            return format!("{scheme}://localhost{rest}");
-        }
-    }
-    address.to_owned()
 }
 
 /// The error for a job that belongs to another server.
@@ -86,23 +67,5 @@ fn subject(state: &State) -> &str {
     match identity.kind {
         JobKind::Restore | JobKind::Copy => &identity.target,
         _ => &identity.source,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_loopback_addresses_become_localhost() {
-        for (address, expected) in [
-            ("http://127.0.0.1:8080", "http://localhost:8080"),
-            ("https://[::1]/one", "https://localhost/one"),
-            ("http://127.0.0.1", "http://localhost"),
-            ("http://127.0.0.10:8080", "http://127.0.0.10:8080"),
-            ("http://127.0.0.1.example", "http://127.0.0.1.example"),
-        ] {
-            assert_eq!(with_localhost(address), expected);
-        }
     }
 }
