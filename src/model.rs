@@ -8,6 +8,7 @@ mod definitions;
 mod filter;
 mod ids;
 mod json;
+mod object_id;
 mod older;
 mod property;
 mod similar;
@@ -18,6 +19,7 @@ pub use ids::IdSet;
 pub use json::{
     DEPTH_LIMIT, TOO_DEEP, is_too_deep, plain_json_string, set_member, write_json_string,
 };
+pub use object_id::ObjectId;
 pub use older::stored_name;
 pub use property::{DataType, PropertyType};
 pub use similar::closest;
@@ -30,52 +32,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use crate::error::{Error, Kind, Result};
-
-/// The 16 bytes of an object's UUID, in the order of the server's cursor.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct ObjectId(pub [u8; 16]);
-
-impl ObjectId {
-    /// The smallest id.
-    pub const NIL: ObjectId = ObjectId([0; 16]);
-    /// The largest id.
-    pub const MAX: ObjectId = ObjectId([0xff; 16]);
-
-    /// Parses a UUID in any common form (upper or lower case, without hyphens, `urn:uuid:`).
-    pub fn parse(text: &str) -> Result<Self> {
-        uuid::Uuid::parse_str(text)
-            .map(|uuid| ObjectId(*uuid.as_bytes()))
-            .map_err(|_| Error::new(Kind::Failed, format!("`{text}` is not a UUID")))
-    }
-
-    /// The id that the clients of Weaviate derive from a text: its UUIDv5 in the namespace of DNS names.
-    pub fn derived_from(text: &str) -> Self {
-        let derived = uuid::Uuid::new_v5(&uuid::Uuid::NAMESPACE_DNS, text.as_bytes());
-        ObjectId(*derived.as_bytes())
-    }
-
-    /// The id as a number, for calculating ranges.
-    pub fn to_u128(self) -> u128 {
-        u128::from_be_bytes(self.0)
-    }
-
-    /// The id for this number.
-    pub fn from_u128(number: u128) -> Self {
-        ObjectId(number.to_be_bytes())
-    }
-}
-
-impl fmt::Display for ObjectId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        uuid::Uuid::from_bytes(self.0).as_hyphenated().fmt(f)
-    }
-}
-
-impl fmt::Debug for ObjectId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
 
 /// The name of a tenant; empty in a collection without tenants. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]

@@ -119,12 +119,8 @@ impl Visit for LineWriter {
             (Framing::Array, false) => self.out.extend_from_slice(b",\n"),
             (Framing::Lines, _) => {}
         }
-        let mut id = uuid::Uuid::encode_buffer();
-        let id = uuid::Uuid::from_bytes(key.id.0)
-            .as_hyphenated()
-            .encode_lower(&mut id);
         self.out.extend_from_slice(b"{\"id\":\"");
-        self.out.extend_from_slice(id.as_bytes());
+        self.out.extend_from_slice(&key.id.to_ascii());
         self.out.extend_from_slice(b"\",\"class\":");
         self.out.extend_from_slice(&self.class);
         self.out.extend_from_slice(b",\"properties\":{");

@@ -21,7 +21,7 @@ use crate::format::write_base64_vector;
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit, check_length, decode_vector};
 
-/// The number of collected bytes at which values are encoded. With larger chunks and pages, the allocator keeps returning
+/// The number of collected bytes at which values are encoded. With much larger chunks, the allocator keeps returning
 /// memory to the system, and a backup takes a tenth longer.
 const CHUNK: usize = 128 << 10;
 /// The number of bytes at which a row group is closed.
@@ -197,11 +197,7 @@ impl Visit for PartWriter {
                 "an object begins within another one",
             ));
         }
-        let mut id = uuid::Uuid::encode_buffer();
-        let id = uuid::Uuid::from_bytes(key.id.0)
-            .as_hyphenated()
-            .encode_lower(&mut id);
-        self.ids.push(id.as_bytes());
+        self.ids.push(&key.id.to_ascii());
         self.created.push(times.created);
         self.updated.push(times.updated);
         if let Some(tenant) = key.tenant.name() {

@@ -8,7 +8,6 @@ use std::borrow::Cow;
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use uuid::Uuid;
 
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Key, plain_json_string};
@@ -75,11 +74,7 @@ impl WriteObject for GrpcObject {
         self.head.clear();
         self.properties.clear();
         self.vectors.clear();
-        let mut id = Uuid::encode_buffer();
-        let id = Uuid::from_bytes(key.id.0)
-            .hyphenated()
-            .encode_lower(&mut id);
-        self.head.add_bytes(1, id.as_bytes());
+        self.head.add_bytes(1, &key.id.to_ascii());
         self.head.add_bytes(4, collection.as_str().as_bytes());
         if let Some(tenant) = key.tenant.name() {
             self.head.add_bytes(5, tenant.as_bytes());
