@@ -57,7 +57,7 @@ impl Existing<'_> {
                     Kind::TargetRefused,
                     format!("collection `{name}` already exists{holds}"),
                 );
-                Err(match self.unfinished_creator()? {
+                Err(match self.unfinished_creator().await? {
                     Some(job) => error.with_hint(format!(
                         "job {} created it from `{}` and is unfinished; run `elysiactl jobs resume {}`, or `elysiactl jobs cancel {} --remove-target`",
                         job.job, job.spec.identity.source, job.job, job.job
@@ -66,7 +66,7 @@ impl Existing<'_> {
                 })
             }
             Collection::Found(found) => {
-                self.check_is_not_being_filled()?;
+                self.check_is_not_being_filled().await?;
                 if let Some(wanted) = self.wanted {
                     check_merge(self.session, self.rules, name, (wanted, found))?;
                 }
@@ -81,9 +81,8 @@ impl Existing<'_> {
 
     /// Refuses to merge into a collection that another job has created and still fills. That job would take the merged
     /// objects for its own, and end with success.
-    fn check_is_not_being_filled(&self) -> Result<()> {
-        let creator = self.unfinished_creator()?;
-        let Some(State { job, spec, .. }) = creator.filter(|it| !it.spec.identity.merge) else {
+    async fn check_is_not_being_filled(&self) -> Result<()> {
+        let Some(State { job, spec, .. }) = self.unfinished_creator().await? else {
             return Ok(());
         };
         let (name, source) = (self.name, spec.identity.source);
@@ -97,19 +96,37 @@ impl Existing<'_> {
         )))
     }
 
-    /// The unfinished job that created the collection, for example from an archive that was moved since.
-    fn unfinished_creator(&self) -> Result<Option<State>> {
+    /// Another unfinished job that created the collection, for example from an archive that was moved since.
+    async fn unfinished_creator(&self) -> Result<Option<State>> {
         let jobs = &self.session.state;
         for listed in jobs.jobs()? {
-            let Some(state) = listed.state.ok().filter(|state| !state.is_done) else {
+            let holder = listed.holder.filter(|_| listed.is_running);
+            // This process holds the job that it restarts.
+            let is_own = holder.is_some_and(|holder| holder.pid == std::process::id());
+            let Some(state) = listed.state.ok().filter(|state| !state.is_done && !is_own) else {
                 continue;
             };
-            let is_here = state.address.as_deref() == Some(self.client.address());
-            if is_here && Created::claim(&jobs.obligations_of(&listed.id)?, self.name).is_some() {
+            if Created::claim(&jobs.obligations_of(&listed.id)?, self.name).is_some()
+                && self.is_target_of(&state).await?
+            {
                 return Ok(Some(state));
             }
         }
         Ok(None)
+    }
+
+    /// True if the job writes to this server, under the same address or another one.
+    async fn is_target_of(&self, state: &State) -> Result<bool> {
+        if state.address.as_deref() == Some(self.client.address()) {
+            return Ok(true);
+        }
+        let key = Marks::key(&state.spec.identity, self.name);
+        let Some(text) = self.session.state.identity_of(&state.job, key.as_deref())? else {
+            return Ok(false);
+        };
+        let policy = self.session.context().policy;
+        let same = ask(&policy, self.client, self.name, &Marks::parse(&text)?).await?;
+        Ok(same.is_yes())
     }
 
     /// Refuses inactive tenants: their objects can be neither compared nor written.
