@@ -61,6 +61,14 @@ impl Destination {
                 "write `$HOME` or the path in full; `./~` is a file or folder of that name",
             ));
         }
+        if path.starts_with(char::is_whitespace)
+            && let Some(scheme) = scheme(path.trim_start())
+        {
+            let message = format!("there is white space before `{scheme}`");
+            return Err(Error::new(Kind::Usage, message)
+                .with_kept("nothing was changed")
+                .with_hint("remove it; otherwise the address would name a local folder"));
+        }
         if let Some(address) = address(typed) {
             return Ok(Destination {
                 typed: typed.to_owned(),
@@ -247,6 +255,15 @@ mod tests {
             );
             assert!(!format!("{error} {:?}", error.hint()).contains("s3cret"));
         }
+    }
+
+    #[test]
+    fn a_url_after_white_space_is_not_taken_for_a_folder() {
+        for typed in [" s3://bucket/a", "\tgs://bucket", "\u{a0}az://box"] {
+            let error = Destination::parse(typed).unwrap_err();
+            assert!(error.message().contains("white space"), "{error}");
+        }
+        assert!(Destination::parse(" backups").is_ok());
     }
 
     #[test]

@@ -276,3 +276,12 @@ fn a_destination_in_place_of_a_collection_gets_the_name_of_the_flag() {
     let ended = world.run("backups ls s3://bucket/weaviate").with(2);
     assert!(ended.stderr.contains("with --from"), "{ended:#?}");
 }
+
+#[test]
+fn a_location_in_place_of_a_collection_is_refused_with_the_flag_for_it() {
+    let world = World::with(1);
+    for words in ["ls s3://box/a", "check ./out", "prune /srv/out"] {
+        let ended = world.run(&format!("backups {words}")).with(2);
+        assert!(ended.stderr.contains("--from"), "{ended:#?}");
+    }
+}

@@ -144,7 +144,9 @@ fn a_part_that_the_store_lost_is_noticed_before_the_archive_is_published() {
     });
     let ended = desk.run(BACKUP).with(8);
     assert!(
-        ended.stderr.contains("differs from the journal"),
+        ended
+            .stderr
+            .contains("is missing in the unfinished archive"),
         "{}",
         ended.stderr
     );
@@ -188,4 +190,18 @@ fn a_lease_that_is_deleted_while_it_is_read_does_not_stop_a_backup() {
     });
     desk.run("col backup Article -o s3://backups").with(0);
     assert!(!desk.store.file(name).exists());
+}
+
+#[test]
+fn a_misspelled_bucket_is_named_as_the_reason() {
+    let desk = Desk::with(1);
+    desk.store.fail(|_, _| Some(StoreFault::NoSuchBucket));
+    for words in ["col backup Article -o", "backups ls --from"] {
+        let ended = desk.run(&format!("{words} s3://bakcups/a"));
+        assert_ne!(ended.code, Some(0), "{ended:#?}");
+        assert!(
+            ended.stderr.contains("the bucket does not exist"),
+            "{ended:#?}"
+        );
+    }
 }

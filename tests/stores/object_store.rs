@@ -33,6 +33,8 @@ pub enum StoreFault {
     Silence,
     /// 404, although the object is there.
     NotFound,
+    /// 404 NoSuchBucket. Without this fault, the emulator creates a missing bucket.
+    NoSuchBucket,
 }
 
 type Plan = Arc<dyn Fn(&Method, &str) -> Option<StoreFault> + Send + Sync>;
@@ -234,6 +236,10 @@ async fn serve(service: &Service, request: Request, fault: Option<StoreFault>) -
             return status(StatusCode::SERVICE_UNAVAILABLE, text);
         }
         Some(StoreFault::NotFound) => return status(StatusCode::NOT_FOUND, ""),
+        Some(StoreFault::NoSuchBucket) => {
+            let text = "<Error><Code>NoSuchBucket</Code></Error>";
+            return status(StatusCode::NOT_FOUND, text);
+        }
         Some(StoreFault::ResetBefore) => cut(),
         Some(StoreFault::Silence) => tokio::time::sleep(Duration::from_secs(3600)).await,
         _ => {}

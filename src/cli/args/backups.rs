@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 
 use super::values;
 use crate::catalog::Policy;
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::storage::Destination;
 
 /// The number of archives that are kept without any --keep flag.
@@ -186,6 +186,11 @@ impl BackupsCommand {
 impl ScopeArgs {
     fn expand(&mut self) -> Result<()> {
         self.collections = values::expand_some(&self.collections, "collections")?;
+        if self.collections.iter().any(|name| name.contains('/')) {
+            let message = "a path or an address is not the name of a collection";
+            return Err(Error::new(Kind::Usage, message)
+                .with_hint("pass the location of the archives with --from"));
+        }
         destination(&self.from).map(drop)
     }
 }

@@ -14,6 +14,9 @@ const WRONG_CERTIFICATE: &str = "invalid peer certificate";
 /// The addresses at which a machine, a container or a pod in a cloud gets its credentials.
 const CREDENTIAL_SERVICES: [&str; 3] = ["//169.254.", "//[fd00:ec2::", "metadata.google.internal"];
 
+/// The error codes for a missing bucket: of S3 and Google, and of Azure.
+const NO_BUCKET: [&str; 2] = ["NoSuchBucket", "ContainerNotFound"];
+
 /// Converts the error. `doing` is the failed operation.
 pub(super) fn of(cause: Cause, doing: &str, service: Service) -> Error {
     let why = reason(&cause);
@@ -81,7 +84,10 @@ fn is_of_the_network(cause: &Cause) -> bool {
 
 /// A short reason. The full chain is available as the cause.
 fn reason(cause: &Cause) -> String {
+    let text = cause.to_string();
+    let has_code = |code| text.contains(&format!("<Code>{code}</Code>"));
     match cause {
+        _ if NO_BUCKET.into_iter().any(has_code) => "the bucket does not exist".to_owned(),
         Cause::NotFound { .. } => "not found".to_owned(),
         Cause::PermissionDenied { .. } => "the credentials do not allow it".to_owned(),
         Cause::Unauthenticated { .. } => "the credentials are not accepted".to_owned(),

@@ -81,14 +81,14 @@ pub(super) fn frames(receipts: &[&Receipt], format: &dyn PartFormat) -> Vec<Fram
 pub(super) fn check_written(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
     let found = listed(at, folder)?;
     for frame in frames {
-        if found.get(&frame.path) != Some(&frame.length) {
-            let message = format!(
-                "`{}` in the unfinished archive differs from the journal",
-                frame.path
-            );
-            return Err(Error::new(Kind::Mismatch, message)
-                .with_hint("restore the original file, or start over with --restart"));
-        }
+        let path = &frame.path;
+        let message = match found.get(path) {
+            Some(length) if *length == frame.length => continue,
+            Some(_) => format!("`{path}` in the unfinished archive differs from the journal"),
+            None => format!("`{path}` is missing in the unfinished archive"),
+        };
+        return Err(Error::new(Kind::Mismatch, message)
+            .with_hint("restore the original file, or start over with --restart"));
     }
     Ok(())
 }
