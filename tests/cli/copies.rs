@@ -226,29 +226,6 @@ fn a_merge_into_an_earlier_copy_with_tenants_is_allowed() {
 }
 
 #[test]
-fn a_merge_into_the_target_of_an_unfinished_job_is_refused_until_that_is_cancelled() {
-    for flags in ["", "--merge --force"] {
-        let world = World::with(120);
-        world.store().fill("Other", 10, 4, 2);
-        let first = format!("col copy Article Copy --batch-size 20 --workers 1 {flags}");
-        world.run_killed(&first, 3, BATCH, Moment::Before);
-        // The job that is restarted is no other job.
-        let again = format!("{} --restart --force", first.replace("--force", ""));
-        world.run_killed(&again, 3, BATCH, Moment::Before);
-        let (job, before) = (world.unfinished().unwrap(), world.store().count("Copy"));
-        let merge = "col copy Other Copy --merge --force";
-        let url = world.sandbox.url();
-        for url in [url.clone(), url.replace("127.0.0.1", "localhost")] {
-            let ended = world.run(&format!("{merge} --target-url {url}")).with(8);
-            assert!(ended.stderr.contains(&job.to_string()), "{ended:#?}");
-        }
-        assert_eq!(world.store().count("Copy"), before);
-        world.run(&format!("jobs cancel {job}")).with(0);
-        world.run(merge).with(0);
-    }
-}
-
-#[test]
 fn references_lead_to_the_new_name_or_to_a_collection_at_the_target() {
     let (world, other) = (empty(), empty());
     world.store().fill("Author", 5, 4, 1);

@@ -94,7 +94,8 @@ const ROWS: [Row; 19] = [
         reach: target_dropped,
         says: "error: collection `Copy` was deleted and re-created after the start of the job\n  \
                kept: the job stopped when it noticed this\n  \
-               hint: find out who changed it, then start over with --restart\n",
+               hint: if somebody deleted it, the server may have re-created it for this job's writes; \
+               if it holds nothing else, delete it and start over with --restart\n",
     },
     Row {
         code: 8,

@@ -17,6 +17,7 @@ mod files;
 mod foreign;
 mod group_copies;
 mod groups;
+mod half_filled;
 mod migrations;
 mod mistakes;
 mod monitoring;

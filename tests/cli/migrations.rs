@@ -398,3 +398,29 @@ fn the_source_stays_blocked_for_the_drain_time_after_the_switch_also_after_a_kil
         assert!(world.store().read_only_shards("Article").is_empty());
     }
 }
+
+/// A slow machine makes the measured time only longer.
+#[test]
+fn the_report_includes_the_time_for_which_a_killed_run_left_writes_blocked() {
+    const PAUSE: Duration = Duration::from_millis(300);
+    for killed_at in [None, Some(SHARDS), Some(ALIAS)] {
+        let world = World::with(40);
+        world.store().add_alias("Current", "Article");
+        let words = format!("{COPY} --switch-alias Current --drain 1ms --resume");
+        if let Some(request) = killed_at {
+            world.run_killed(&words, 1, request, Moment::After);
+            std::thread::sleep(PAUSE);
+        }
+        let ended = world.run(&words).with(0);
+        let says_so = ended
+            .stderr
+            .contains("had left writes to `Article` blocked");
+        assert_eq!(says_so, killed_at.is_some(), "{ended:#?}");
+        let job = world.jobs().remove(0).job;
+        let report = world.state_dir().join(format!("jobs/{job}/report.json"));
+        let report: Value = serde_json::from_slice(&std::fs::read(report).unwrap()).unwrap();
+        let time = report["collections"][0]["writes_left_blocked_ms"].as_u64();
+        let is_long = time.map(|millis| Duration::from_millis(millis) >= PAUSE);
+        assert_eq!(is_long, killed_at.map(|_| true), "{report}");
+    }
+}

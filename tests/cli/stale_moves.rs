@@ -188,3 +188,18 @@ fn cancel_says_whether_applications_use_the_target() {
         assert!(ended.stderr.contains(words), "{ended:#?}");
     }
 }
+
+#[test]
+fn an_interrupted_move_stops_at_once_if_somebody_has_pointed_an_alias_at_its_target() {
+    let world = World::with(30);
+    let words = format!("{COPY} --block-writes");
+    world.run_killed(&words, 2, BATCH, Moment::After);
+    world.store().add_alias("ByHand", "Copy");
+    world.store().fill("Copy", 3, 4, 9);
+    let before = world.store().dump("Copy");
+    let ended = world.run(&words).with(8);
+    assert!(ended.stderr.contains("alias `ByHand`"), "{ended:#?}");
+    assert!(world.store().dump("Copy") == before);
+    world.run(&format!("{words} --moved")).with(0);
+    world.assert_equal("Article", "Copy");
+}

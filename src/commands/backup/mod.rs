@@ -21,7 +21,7 @@ use std::sync::{Arc, OnceLock};
 
 use claim::{Earlier, claim, look_for_earlier};
 
-use super::identity::Guard;
+use super::identity::{Guard, warn_of_unfinished_writers};
 use super::session::notes::{ARCHIVE, RESUMED};
 use super::session::{Claimed, Outcome, Session, is_published};
 use crate::archive::Format;
@@ -209,6 +209,7 @@ async fn run_one(
     }
     let earlier = Box::pin(look_for_earlier(session, request, &identity, &client)).await?;
     let found = lookup::find_to_move(session, &client, &request.collection).await?;
+    warn_of_unfinished_writers(session, &client, &request.collection).await?;
     let selection = request.subset.selection(&found.definition)?;
     let activated = earlier.as_ref().map(Earlier::activated).unwrap_or_default();
     let seen = Seen::look(session, &client, &found, request.reads(), &activated).await?;

@@ -109,5 +109,5 @@ fn changed(looked: &Looked, state: &State, why: &str) -> Error {
         ),
     )
     .with_kept("nothing was changed")
-    .with_hint("pass --merge to copy the objects again, or name another target")
+    .with_hint("name another target, or, if applications do not use this one yet, pass --merge to copy the objects again")
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::copy::looked::{Ends, Known, Looked};
-use crate::commands::copy::migration::pause;
+use crate::commands::copy::migration::{left_blocked, pause};
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::first;
 use crate::commands::copy::{CopyRequest, request};
@@ -107,7 +107,7 @@ async fn recognise_source(
     if !is_continued {
         blocked_writes::must_end(folder)?;
     }
-    obligations::release_blocks(session, folder, client).await?;
+    left_blocked::release(session, folder, client).await?;
     let policy = session.context().policy;
     let marks = Marks::of_source(folder, name)?;
     let same = match request.inactive {
@@ -170,7 +170,7 @@ pub(super) async fn claim(
         folder.remove()?;
     }
     for looked in group {
-        looked.existing(session).check().await?;
+        looked.existing(session).check(None).await?;
     }
     begin(session, identity, group, &[]).await
 }
@@ -308,7 +308,7 @@ async fn restart(
                 let there = policy.run("find the collection", look).await?;
                 let mut existing = looked.existing(session);
                 existing.there = &there;
-                existing.check().await?;
+                existing.check(Some(&state.job)).await?;
             }
             &[][..]
         }

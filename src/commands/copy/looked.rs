@@ -267,6 +267,8 @@ impl Looked {
         check_lacks(session, server, &self.fitted, wishes)?;
         warn_of_erased(session, &self.there, wishes)?;
         self.warn_of_partial_move(session);
+        identity::warn_of_unfinished_writers(session, &self.ends.source, &request.collection)
+            .await?;
         if !matches!(self.there, Collection::Found(_)) {
             check_modules(session, target, definition, Words::COPY).await?;
         }

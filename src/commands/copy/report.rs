@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::commands::copy::changes::Changes;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
+use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::request::{CATCH_UP, block_writes};
 use crate::commands::identity::replicas;
 use crate::commands::obligations::drain;
@@ -50,6 +51,7 @@ impl Member<'_> {
             .verification()
             .ok()
             .and_then(|found| found.digests.as_ref());
+        let left_blocked = left_blocked::total(&self.target.folder)?;
         let report = json!({
             "source": self.request.collection.as_str(),
             "collection": self.target.name.as_str(),
@@ -58,6 +60,7 @@ impl Member<'_> {
             "rejected": tally.rejected,
             "passes": facts.caught_up().map(|done| &done.passes),
             "writes_blocked_ms": facts.cut_over_done().map(|done| done.blocked_ms),
+            "writes_left_blocked_ms": left_blocked.map(|time| time.as_millis()),
             "alias_switched": facts.is_switched(),
             "source_digest": digests.map(|[_, source]| source),
             "target_digest": digests.map(|[target, _]| target),
@@ -134,6 +137,12 @@ impl Member<'_> {
                 let time = humantime::format_duration(Duration::from_millis(done.drain_ms));
                 notes.push(format!("writes that name `{name}` instead of the alias had to wait {time} longer (--drain)"));
             }
+        }
+        if let Some(time) = left_blocked::total(folder)? {
+            let (name, time) = (&self.request.collection, humantime::format_duration(time));
+            notes.push(format!(
+                "interrupted runs had left writes to `{name}` blocked for up to {time} in total"
+            ));
         }
         if stays {
             notes.push(format!(
@@ -216,7 +225,7 @@ fn judge_changes(changes: &Changes, notes: &mut Vec<String>) -> Verdict {
             changes.changed,
             "not up to date in the target",
             "object",
-            "changed in the source in the meantime",
+            "changed in the source in the meantime, or overwritten by another program",
         ),
         (
             changes.removed,

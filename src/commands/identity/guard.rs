@@ -14,11 +14,12 @@ use tokio::sync::RwLock;
 
 use super::{Doubt, Marks, Same, Witness, look};
 use crate::error::{Error, Kind, Result};
+use crate::job::JobKind;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Key};
 use crate::pipe::Page;
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Recognise};
+use crate::weaviate::{Client, Recognise, Role};
 
 /// How long the result of a check is trusted.
 const FRESH: Duration = Duration::from_secs(30);
@@ -138,11 +139,21 @@ impl Guard {
             )),
             Same::No(why) => {
                 let kind = self.client.role().refused();
-                Err(self
-                    .stopped(kind, &why)
-                    .with_hint("find out who changed it, then start over with --restart"))
+                let hint = match self.is_filled_by_job()? {
+                    true => {
+                        "if somebody deleted it, the server may have re-created it for this job's writes; if it holds nothing else, delete it and start over with --restart"
+                    }
+                    false => "find out who changed it, then start over with --restart",
+                };
+                Err(self.stopped(kind, &why).with_hint(hint))
             }
         }
+    }
+
+    /// True if the job writes objects to the collection. The server creates a missing collection for them (auto-schema).
+    fn is_filled_by_job(&self) -> Result<bool> {
+        let kind = self.folder.state()?.spec.identity.kind;
+        Ok(self.client.role() == Role::Target && matches!(kind, JobKind::Restore | JobKind::Copy))
     }
 
     fn stopped(&self, kind: Kind, why: &str) -> Error {

@@ -17,6 +17,7 @@ mod place;
 pub(super) mod replicas;
 mod source;
 mod witness;
+mod writers;
 
 use std::fmt;
 
@@ -33,6 +34,7 @@ pub(super) use place::{are_different_clusters, check_address};
 pub use source::as_source;
 pub(super) use source::{note_source, record_source_move};
 pub(super) use witness::{MAX_FIRST_WITNESSES, first_witnesses};
+pub(super) use writers::{unfinished_writers, warn_of_unfinished_writers};
 
 /// Whether a collection is the one of a job.
 #[derive(Clone, Debug, PartialEq, Eq)]

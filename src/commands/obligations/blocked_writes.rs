@@ -175,7 +175,7 @@ pub(in crate::commands) fn before(folder: &JobFolder, found: Definition) -> Resu
     Ok(found)
 }
 
-pub(super) fn is_block(owed: &Obligation) -> bool {
+pub(in crate::commands) fn is_block(owed: &Obligation) -> bool {
     matches!(owed, Obligation::BlockedWrites { .. })
 }
 

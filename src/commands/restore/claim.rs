@@ -13,7 +13,7 @@ use crate::commands::session::{Claimed, Session, Unfinished};
 use crate::commands::target::{Fate, has_only_active_tenants};
 use crate::commands::verify::stage;
 use crate::error::Result;
-use crate::job::{Job, Spec, Tally};
+use crate::job::{Job, JobId, Spec, Tally};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::Definition;
 
@@ -48,18 +48,19 @@ pub(super) async fn claim(
             }
         }
     }
-    check_targets(session, requests, group).await?;
+    check_targets(session, requests, group, None).await?;
     begin(session, requests, group, &[]).await
 }
 
-/// Refuses targets that cannot be restored into, before anything is written.
+/// Refuses targets that cannot be restored into, before anything is written. `own` is the job that is started over.
 pub(super) async fn check_targets(
     session: &Session,
     requests: &[RestoreRequest],
     group: &[Looked],
+    own: Option<&JobId>,
 ) -> Result<()> {
     for (request, looked) in at_work(requests, group) {
-        looked.existing(session, request).check().await?;
+        looked.existing(session, request).check(own).await?;
     }
     Ok(())
 }

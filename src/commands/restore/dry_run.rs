@@ -64,7 +64,7 @@ async fn decide(
     if session.check_unfinished(&looked.identity, &looked.client)? {
         return Ok(None);
     }
-    looked.existing(session, request).check().await?;
+    looked.existing(session, request).check(None).await?;
     if let Some(retry) = &request.retry {
         let folder = session.state.open_job(&retry.job)?;
         recognise(session, (&folder, &folder.state()?), looked).await?;

@@ -3,14 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::identity::{Continue, Marks, Same, ask, may_continue, record_move, refused};
+use crate::commands::identity::{
+    Continue, Marks, Same, ask, may_continue, record_move, refused, unfinished_writers,
+};
 use crate::commands::obligations;
 use crate::commands::session::Session;
 use crate::commands::target::created::cancel_hint;
 use crate::commands::target::{Created, Rules, check_merge};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Job, Tally};
+use crate::job::{Job, JobId, Tally};
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
@@ -36,8 +38,9 @@ pub(in crate::commands) enum Fate {
 }
 
 impl Existing<'_> {
-    /// Refuses a target that cannot be written, before anything is written.
-    pub async fn check(&self) -> Result<()> {
+    /// Refuses a target that cannot be written, before anything is written. `own` is the unfinished job that this run
+    /// continues or starts over.
+    pub async fn check(&self, own: Option<&JobId>) -> Result<()> {
         let (name, words) = (self.name, self.rules.words);
         match self.there {
             Collection::Alias(real) => Err(Error::new(
@@ -57,7 +60,7 @@ impl Existing<'_> {
                     Kind::TargetRefused,
                     format!("collection `{name}` already exists{holds}"),
                 );
-                Err(match self.unfinished_creator().await? {
+                Err(match self.unfinished_creator(own).await? {
                     Some(job) => error.with_hint(format!(
                         "job {} created it from `{}` and is unfinished; run `elysiactl jobs resume {}`, or `elysiactl jobs cancel {} --remove-target`",
                         job.job, job.spec.identity.source, job.job, job.job
@@ -66,7 +69,7 @@ impl Existing<'_> {
                 })
             }
             Collection::Found(found) => {
-                self.check_is_not_being_filled().await?;
+                self.check_is_not_being_filled(own).await?;
                 if let Some(wanted) = self.wanted {
                     check_merge(self.session, self.rules, name, (wanted, found))?;
                 }
@@ -80,53 +83,40 @@ impl Existing<'_> {
     }
 
     /// Refuses to merge into a collection that another job has created and still fills. That job would take the merged
-    /// objects for its own, and end with success.
-    async fn check_is_not_being_filled(&self) -> Result<()> {
-        let Some(State { job, spec, .. }) = self.unfinished_creator().await? else {
-            return Ok(());
-        };
-        let (name, source) = (self.name, spec.identity.source);
-        Err(Error::new(
-            Kind::Mismatch,
-            format!("job {job} is unfinished and fills `{name}` from `{source}`"),
-        )
-        .with_kept("nothing was written")
-        .with_hint(format!(
-            "finish it with `elysiactl jobs resume {job}`, or end it with `elysiactl jobs cancel {job}`, which keeps the collection"
-        )))
+    /// objects for its own, and end with success. A job that only merges expects other writers.
+    async fn check_is_not_being_filled(&self, own: Option<&JobId>) -> Result<()> {
+        let name = self.name;
+        for state in unfinished_writers(self.session, self.client, name, own).await? {
+            let (job, source) = (&state.job, &state.spec.identity.source);
+            if !self.was_created_by(job)? {
+                self.session.warn(&format!("job {job} is unfinished and merges `{source}` into `{name}`, too; objects that both jobs write may end up in either version"));
+                continue;
+            }
+            return Err(Error::new(
+                Kind::Mismatch,
+                format!("job {job} is unfinished and fills `{name}` from `{source}`"),
+            )
+            .with_kept("nothing was written")
+            .with_hint(format!(
+                "finish it with `elysiactl jobs resume {job}`, or end it with `elysiactl jobs cancel {job}`, which keeps the collection"
+            )));
+        }
+        Ok(())
     }
 
     /// Another unfinished job that created the collection, for example from an archive that was moved since.
-    async fn unfinished_creator(&self) -> Result<Option<State>> {
-        let jobs = &self.session.state;
-        for listed in jobs.jobs()? {
-            let holder = listed.holder.filter(|_| listed.is_running);
-            // This process holds the job that it restarts.
-            let is_own = holder.is_some_and(|holder| holder.pid == std::process::id());
-            let Some(state) = listed.state.ok().filter(|state| !state.is_done && !is_own) else {
-                continue;
-            };
-            if Created::claim(&jobs.obligations_of(&listed.id)?, self.name).is_some()
-                && self.is_target_of(&state).await?
-            {
+    async fn unfinished_creator(&self, own: Option<&JobId>) -> Result<Option<State>> {
+        for state in unfinished_writers(self.session, self.client, self.name, own).await? {
+            if self.was_created_by(&state.job)? {
                 return Ok(Some(state));
             }
         }
         Ok(None)
     }
 
-    /// True if the job writes to this server, under the same address or another one.
-    async fn is_target_of(&self, state: &State) -> Result<bool> {
-        if state.address.as_deref() == Some(self.client.address()) {
-            return Ok(true);
-        }
-        let key = Marks::key(&state.spec.identity, self.name);
-        let Some(text) = self.session.state.identity_of(&state.job, key.as_deref())? else {
-            return Ok(false);
-        };
-        let policy = self.session.context().policy;
-        let same = ask(&policy, self.client, self.name, &Marks::parse(&text)?).await?;
-        Ok(same.is_yes())
+    fn was_created_by(&self, job: &JobId) -> Result<bool> {
+        let owed = self.session.state.obligations_of(job)?;
+        Ok(Created::claim(&owed, self.name).is_some())
     }
 
     /// Refuses inactive tenants: their objects can be neither compared nor written.
@@ -180,7 +170,7 @@ impl Existing<'_> {
                 return Ok(Fate::Continues);
             }
             Collection::Alias(_) => {
-                self.check().await?;
+                self.check(Some(&state.job)).await?;
                 return Ok(Fate::Continues);
             }
         };
@@ -209,7 +199,7 @@ impl Existing<'_> {
             // It is complete, and this job does not write to it any more.
             Continue::PlanAgain if !is_claimed && marks.left.is_some() => Ok(Fate::Continues),
             Continue::PlanAgain if !is_claimed => {
-                self.check().await?;
+                self.check(Some(&state.job)).await?;
                 Ok(Fate::Continues)
             }
             Continue::PlanAgain => match holds_nothing_of_others(found).await? {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use crate::commands::copy::facts::{CutOver, MemberFacts};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::catch_up::{CatchUp, millis};
+use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::{block_writes, switches_aliases};
@@ -147,6 +148,7 @@ async fn copy_last_changes(
     }
     let source_time = first.source.server_time().await?.unwrap_or_default();
     let target_time = first.target.client.server_time().await?.unwrap_or_default();
+    left_blocked::start_clock(&first.target.folder)?;
     let began = Instant::now();
     last_round(&members, &mut rounds, at_most).await?;
     let mut results = Vec::new();

@@ -6,6 +6,7 @@
 mod batch;
 mod catch_up;
 mod cut_over;
+pub(super) mod left_blocked;
 pub(super) mod pause;
 mod rounds;
 

@@ -2,6 +2,7 @@
 //!
 //! Catching up would undo their writes, and on another server no alias shows that they have moved. So a running job keeps
 //! recording the time, and a later run looks for objects that are clearly younger. Only the target's clock is compared.
+//! An alias that somebody has pointed at the target is a sign of use, too, however short the interruption was.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use crate::commands::copy::looked::Looked;
 use crate::commands::copy::request::{CATCH_UP, first};
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
+use crate::commands::source::list_aliases;
 use crate::commands::target::Target;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -88,6 +90,12 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     else {
         return Ok(());
     };
+    for looked in group {
+        if let Some(alias) = alias_of_others(session, looked).await? {
+            let what = format!("applications may have written through alias `{alias}`");
+            return Err(in_use(looked, state, &what));
+        }
+    }
     let since = last.saturating_add(MARGIN);
     let now = server_time(session, &first(group)?.ends.target).await?;
     if now.is_some_and(|now| now < since) {
@@ -96,10 +104,24 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     for looked in group {
         let count = count_written(session, looked, since).await?;
         if count > 0 {
-            return Err(in_use(looked, state, count));
+            let what = format!("others have written {}", counted(count, "object"));
+            return Err(in_use(looked, state, &what));
         }
     }
     Ok(())
+}
+
+/// An alias of the target, unless the source has one of that name: those are copied by the job itself.
+async fn alias_of_others(session: &Session, looked: &Looked) -> Result<Option<String>> {
+    let (policy, ends, request) = (session.context().policy, &looked.ends, &looked.request);
+    let list = || list_aliases(&ends.target, &request.name);
+    let (of_target, _) = policy.run("list aliases", list).await?;
+    if of_target.is_empty() {
+        return Ok(None);
+    }
+    let list = || list_aliases(&ends.source, &request.collection);
+    let (copied, _) = policy.run("list aliases", list).await?;
+    Ok(of_target.into_iter().find(|alias| !copied.contains(alias)))
 }
 
 /// The number of objects in active tenants of the target that were created or changed after this time.
@@ -116,11 +138,10 @@ async fn count_written(session: &Session, looked: &Looked, since: i64) -> Result
     Ok(count)
 }
 
-fn in_use(looked: &Looked, state: &State, count: u64) -> Error {
-    let (name, job, objects) = (&looked.request.name, &state.job, counted(count, "object"));
-    let message = format!(
-        "others have written {objects} to `{name}` since job {job} was interrupted, and the job may undo that"
-    );
+fn in_use(looked: &Looked, state: &State, what: &str) -> Error {
+    let (name, job) = (&looked.request.name, &state.job);
+    let message =
+        format!("{what} to `{name}` since job {job} was interrupted, and the job may undo that");
     Error::new(Kind::Mismatch, message)
         .with_kept(format!("`{name}` was not changed"))
         .with_hint(format!("run `elysiactl jobs cancel {job}` to keep their changes, or pass --moved to continue anyway"))

@@ -68,7 +68,7 @@ async fn decide(
     }
     looked.check_not_in_use()?;
     check_cost(looked)?;
-    looked.existing(session).check().await?;
+    looked.existing(session).check(None).await?;
     let Collection::Found(found) = &looked.there else {
         return Ok(None);
     };

@@ -22,7 +22,7 @@ pub(in crate::commands::restore) async fn restart(
 ) -> Result<Claimed> {
     let first = Looked::first(group)?;
     let Some((folder, state)) = session.unfinished(&first.identity)? else {
-        check_targets(session, requests, group).await?;
+        check_targets(session, requests, group, None).await?;
         return begin(session, requests, group, &[]).await;
     };
     let client = &first.client;
@@ -45,7 +45,7 @@ pub(in crate::commands::restore) async fn restart(
         return Ok(begun);
     }
     let now = Looked::all(session, requests).await?;
-    check_targets(session, requests, &now).await?;
+    check_targets(session, requests, &now, Some(&state.job)).await?;
     let begun = begin(session, requests, group, &[]).await?;
     forget(folder, &all)?;
     Ok(begun)

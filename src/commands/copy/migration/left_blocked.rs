@@ -1,0 +1,56 @@
+//! Measures how long interrupted runs have left the sources blocked.
+//!
+//! A run that is killed during the cut-over cannot allow writes again. Applications wait until the next run, which may be
+//! much longer than the cut-over itself, so the report must not leave that time out.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::commands::obligations::{self, blocked_writes::is_block};
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::journal::{JobFolder, Note};
+use crate::weaviate::Client;
+
+/// In the job's state: the start of the time that is not in [`TOTAL`] yet, by this machine's clock, in Unix milliseconds.
+const SINCE: Note<i64> = Note::named("blocked since");
+/// In the job's state: the sum for all interrupted runs, in milliseconds.
+const TOTAL: Note<u64> = Note::named("left blocked for");
+
+/// Call it before writes are blocked.
+pub(super) fn start_clock(folder: &JobFolder) -> Result<()> {
+    let now = Timestamp::now().as_millisecond();
+    folder.update_state(|state| SINCE.set(state, &now))?;
+    Ok(())
+}
+
+/// Allows the writes that an earlier run has left blocked, and adds the time since it blocked them.
+pub(in crate::commands::copy) async fn release(
+    session: &Session,
+    folder: &JobFolder,
+    source: &Client,
+) -> Result<()> {
+    let owed = folder.obligations()?;
+    let was_blocked = owed.iter().any(|owed| is_block(owed) && !owed.may_stay());
+    obligations::release_blocks(session, folder, source).await?;
+    let state = folder.state()?;
+    let Some(since) = SINCE.of(&state)?.filter(|_| was_blocked) else {
+        return Ok(());
+    };
+    let now = Timestamp::now().as_millisecond();
+    // The clock may have been set back.
+    let elapsed = u64::try_from(now.saturating_sub(since)).unwrap_or(0);
+    let total = TOTAL.of(&state)?.unwrap_or(0).saturating_add(elapsed);
+    folder.update_state(|state| {
+        TOTAL.set(state, &total);
+        SINCE.set(state, &now);
+    })?;
+    Ok(())
+}
+
+/// The sum for all interrupted runs; `None` if none has left a source blocked. It is an upper limit, because somebody else
+/// may have allowed writes earlier.
+pub(in crate::commands::copy) fn total(folder: &JobFolder) -> Result<Option<Duration>> {
+    Ok(TOTAL.of(&folder.state()?)?.map(Duration::from_millis))
+}
