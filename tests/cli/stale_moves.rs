@@ -5,6 +5,8 @@ use std::time::Duration;
 use elysiactl::sandbox::Activity;
 use support::program::{Moment, World};
 
+use crate::copies::empty;
+
 const SHARDS: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
 const ALIAS: (&str, &str) = ("PUT", "/v1/aliases/");
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
@@ -202,4 +204,27 @@ fn an_interrupted_move_stops_at_once_if_somebody_has_pointed_an_alias_at_its_tar
     assert!(world.store().dump("Copy") == before);
     world.run(&format!("{words} --moved")).with(0);
     world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn an_alias_with_the_name_of_one_of_the_source_stops_a_move_unless_the_job_has_copied_it() {
+    for is_by_hand in [true, false] {
+        let (world, other) = (World::with(30), empty());
+        world.store().add_alias("News", "Article");
+        let words = format!(
+            "col copy Article Article --target-url {} --batch-size 10 --workers 1 --block-writes --resume",
+            other.sandbox.url()
+        );
+        let (number, request) = match is_by_hand {
+            true => (2, BATCH),
+            false => (1, ("POST", "/v1/aliases")),
+        };
+        let ended = other.kill_command(world.command(&words), number, request, Moment::After);
+        assert!(ended.signal.is_some(), "{ended:#?}");
+        if is_by_hand {
+            other.store().add_alias("News", "Article");
+        }
+        assert_eq!(other.store().aliases()["News"], "Article");
+        world.run(&words).with(if is_by_hand { 8 } else { 0 });
+    }
 }

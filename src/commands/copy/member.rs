@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::commands::copy::CopyRequest;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
-use crate::commands::copy::request::{ALIAS, is_reshaped};
+use crate::commands::copy::request::{ALIAS, COPIES_ALIASES, is_reshaped};
 use crate::commands::copy::source::WrittenObjects;
 use crate::commands::identity::Guard;
 use crate::commands::session::Session;
@@ -309,6 +309,10 @@ impl Member<'_> {
             // The aliases belong to the collection with the old name.
             false => (Vec::new(), None),
         };
+        if !aliases.is_empty() {
+            let folder = &self.target.folder;
+            folder.update_state(|state| COPIES_ALIASES.set(state))?;
+        }
         let mut tenants = facts.created()?.tenants.clone();
         let followed = facts.followed_tenants();
         tenants.retain(|tenant| followed.has(&tenant.name, true));

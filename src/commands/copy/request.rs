@@ -25,6 +25,8 @@ const REFERENCES: &str = "references";
 const FORCE_SCHEMA: Flag = Flag::named("force schema");
 /// Set if `--catch-up` was given to any run.
 pub(super) const CATCH_UP: Flag = Flag::named("catch up");
+/// The job has begun to give its targets the aliases of their sources.
+pub(super) const COPIES_ALIASES: Flag = Flag::named("copies aliases");
 /// The alias of `--switch-alias`.
 pub(super) const ALIAS: Note<String> = Note::named("alias");
 /// The collection that the alias led to when the user confirmed the plan.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::commands::copy::looked::Looked;
-use crate::commands::copy::request::{CATCH_UP, first};
+use crate::commands::copy::request::{CATCH_UP, COPIES_ALIASES, first};
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
 use crate::commands::source::list_aliases;
@@ -91,7 +91,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
         return Ok(());
     };
     for looked in group {
-        if let Some(alias) = alias_of_others(session, looked).await? {
+        if let Some(alias) = alias_of_others(session, looked, state).await? {
             let what = format!("applications may have written through alias `{alias}`");
             return Err(in_use(looked, state, &what));
         }
@@ -111,13 +111,17 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     Ok(())
 }
 
-/// An alias of the target, unless the source has one of that name: those are copied by the job itself.
-async fn alias_of_others(session: &Session, looked: &Looked) -> Result<Option<String>> {
+/// An alias of the target, unless the job may have copied it from the source.
+async fn alias_of_others(
+    session: &Session,
+    looked: &Looked,
+    state: &State,
+) -> Result<Option<String>> {
     let (policy, ends, request) = (session.context().policy, &looked.ends, &looked.request);
     let list = || list_aliases(&ends.target, &request.name);
     let (of_target, _) = policy.run("list aliases", list).await?;
-    if of_target.is_empty() {
-        return Ok(None);
+    if !COPIES_ALIASES.is_in(state) {
+        return Ok(of_target.into_iter().next());
     }
     let list = || list_aliases(&ends.source, &request.collection);
     let (copied, _) = policy.run("list aliases", list).await?;
