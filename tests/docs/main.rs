@@ -5,6 +5,4 @@
 mod blocks;
 mod commands;
 mod deploy;
-mod messages;
 mod pages;
-mod sources;
