@@ -1,4 +1,4 @@
-//! Checks that the table in `docs/retries.md` matches the code.
+//! Checks that the table in `retries.md` matches the code.
 
 use super::grpc::{Grpc, answer_of_proxy};
 use crate::error::{Error, Reaction};
@@ -8,7 +8,7 @@ use crate::weaviate::http::connection::Connection;
 use crate::weaviate::wire::protobuf::Add;
 use crate::weaviate::write::outcomes::{Outcome, of_grpc, postponed};
 
-const TABLE: &str = include_str!("../../docs/retries.md");
+const TABLE: &str = include_str!("retries.md");
 
 /// The columns: where, answer, reaction.
 fn rows() -> Vec<[&'static str; 3]> {
@@ -112,7 +112,7 @@ fn every_status_that_is_retried_is_in_the_table() {
             .any(|row| row[0] == "REST" && row[1].starts_with(&status.to_string()));
         assert!(
             found == "final" || is_listed,
-            "{status} is {found}, and not in docs/retries.md"
+            "{status} is {found}, and not in retries.md"
         );
     }
 }
