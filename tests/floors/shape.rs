@@ -1,8 +1,8 @@
 //! Import circles, imports of everything, and replaced names.
 
 use crate::circles::Imports;
-use crate::source::Source;
 use crate::product;
+use crate::source::Source;
 
 /// Old file names by module, which were replaced by standard terms.
 const OLD_NAMES: [(&str, &[&str]); 9] = [

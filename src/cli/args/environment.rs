@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use super::{Refusal, refusal};
+use super::{Refusal, added, refusal};
 use crate::error::{Error, Kind};
 
 /// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
@@ -189,6 +189,8 @@ fn additions(
     let mut command = command.clone();
     command.build();
     let (leaf, matches) = leaf(&command, typed);
+    let below = std::iter::successors(typed.subcommand(), |(_, below)| below.subcommand());
+    let path: Vec<&str> = below.map(|(name, _)| name).collect();
     let is_typed =
         |arg: &Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
     let (mut words, mut variables) = (Vec::new(), BTreeMap::new());
@@ -197,6 +199,7 @@ fn additions(
             continue;
         };
         if is_typed(arg)
+            || !added::reads_variable(&path, flag)
             || leaf
                 .get_arguments()
                 .any(|other| is_typed(other) && conflict(leaf, arg, other))

@@ -3,6 +3,7 @@
 //! [`parse`] parses the words, adds flags from the environment (`ELYSIACTL_<FLAG>`) and expands lists. Every mistake is a
 //! usage error.
 
+pub(crate) mod added;
 pub mod backup;
 pub mod backups;
 pub mod collections;
@@ -21,7 +22,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use environment::Environment;
 
@@ -158,7 +159,7 @@ pub enum Refusal {
 
 /// The complete command.
 pub fn command() -> clap::Command {
-    globals::shorten(Cli::command())
+    globals::shorten(added::augment(Cli::command()))
 }
 
 /// Parses the words (the name of the program first) and adds flags from the environment.
@@ -166,18 +167,45 @@ pub fn parse(
     words: impl IntoIterator<Item = OsString>,
     environment: &Environment,
 ) -> Result<Invocation, Refusal> {
-    let words: Vec<OsString> = words.into_iter().collect();
-    let layered = environment::parse(&command(), words, environment)?;
-    let mut cli = Cli::from_arg_matches(&layered.matches).map_err(|error| refusal(&error))?;
-    match &mut cli.command {
-        Command::Col(command) => command.expand().map_err(Refusal::Usage)?,
-        Command::Backups(command) => command.expand().map_err(Refusal::Usage)?,
-        _ => {}
+    CommandLine::parse(words, environment).map(|line| line.invocation)
+}
+
+/// A valid command line with all its flags, also the [`added`] ones.
+#[derive(Clone, Debug)]
+pub(crate) struct CommandLine {
+    pub invocation: Invocation,
+    /// The flags of the innermost command.
+    matches: ArgMatches,
+}
+
+impl CommandLine {
+    pub fn parse(
+        words: impl IntoIterator<Item = OsString>,
+        environment: &Environment,
+    ) -> Result<Self, Refusal> {
+        let words: Vec<OsString> = words.into_iter().collect();
+        let layered = environment::parse(&command(), words, environment)?;
+        let mut cli = Cli::from_arg_matches(&layered.matches).map_err(|error| refusal(&error))?;
+        match &mut cli.command {
+            Command::Col(command) => command.expand().map_err(Refusal::Usage)?,
+            Command::Backups(command) => command.expand().map_err(Refusal::Usage)?,
+            _ => {}
+        }
+        let mut matches = layered.matches;
+        while let Some((_, below)) = matches.remove_subcommand() {
+            matches = below;
+        }
+        let variables = layered.variables;
+        Ok(CommandLine {
+            invocation: Invocation { cli, variables },
+            matches,
+        })
     }
-    Ok(Invocation {
-        cli,
-        variables: layered.variables,
-    })
+
+    /// A group of [`added`] flags that this command has.
+    pub fn added<T: FromArgMatches>(&self) -> Result<T, Error> {
+        T::from_arg_matches(&self.matches).map_err(|error| usage(&error))
+    }
 }
 
 /// True if the words ask for JSON output, to report an invalid command line in the same way.

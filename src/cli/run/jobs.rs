@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::super::args::added::JobsResumeFlags;
 use super::super::args::job::{ResumeArgs, TuningArgs};
 use super::super::args::restore::RestoreArgs;
 use super::super::args::tools::{
@@ -221,6 +222,8 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
             moved: args.moved,
         },
     )?;
+    let added: JobsResumeFlags = run.line.added()?;
+    session.resume_within = added.resume_within.unwrap_or(session.resume_within);
     let id = commands::find_job(&session.state, &args.id)?;
     let state = commands::state_of_job(&session.state, &id)?;
     let source = source_of_copy(run, &state)?;

@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use super::args::job::{ResumeArgs, TuningArgs};
-use super::args::{self, Command, Environment, Invocation, Refusal, env_file};
+use super::args::{self, Command, CommandLine, Environment, Invocation, Refusal, env_file};
 use super::config::Purpose;
 use super::confirm::{Confirmer, Input, Policy as Answers};
 use super::exit::ExitCode;
@@ -86,11 +86,11 @@ pub fn run() -> ExitCode {
         return ExitCode::DONE;
     }
     let parsed = match env_file::apply(&words, &environment) {
-        Ok(()) => args::parse(words.clone(), &environment),
+        Ok(()) => CommandLine::parse(words.clone(), &environment),
         Err(error) => Err(Refusal::Usage(error)),
     };
     match parsed {
-        Ok(invocation) => run_invocation(invocation, environment),
+        Ok(line) => run_line(line, environment),
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
             let settings = Settings {
@@ -114,7 +114,8 @@ fn print_text(text: &str, code: ExitCode) -> ExitCode {
     code
 }
 
-fn run_invocation(invocation: Invocation, environment: Environment) -> ExitCode {
+fn run_line(line: CommandLine, environment: Environment) -> ExitCode {
+    let invocation = line.invocation.clone();
     let settings = invocation.cli.output.settings(invocation.is_dry_run());
     let color = settings.color;
     let mut streams = Streams::of_process(color);
@@ -143,6 +144,7 @@ fn run_invocation(invocation: Invocation, environment: Environment) -> ExitCode 
         }
     };
     let run = Run {
+        line,
         invocation,
         environment,
         screen: screen.clone(),
@@ -169,6 +171,7 @@ fn run_invocation(invocation: Invocation, environment: Environment) -> ExitCode 
 
 /// One run of the program.
 pub(super) struct Run {
+    line: CommandLine,
     invocation: Invocation,
     environment: Environment,
     screen: Arc<Screen>,

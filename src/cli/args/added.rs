@@ -1,0 +1,82 @@
+//! Flags that are no members of the public structs: a new member would break programs that build these structs.
+//!
+//! A group of flags is a struct here and a row of [`GROUPS`] for each of its commands. The command reads it with
+//! [`CommandLine::added`](super::CommandLine::added). A struct has no doc comment, because clap would use that as the
+//! description of the command.
+
+use std::time::Duration;
+
+use clap::{Args, Command, CommandFactory};
+
+use super::{Cli, values};
+
+type Augment = fn(Command) -> Command;
+
+/// The group of commands, the command, and its flags.
+const GROUPS: &[(&str, &str, Augment)] = &[("jobs", "resume", JobsResumeFlags::augment_args)];
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct JobsResumeFlags {
+    /// Start over if the unfinished backup is older than this [default: as in the first run]
+    #[arg(long, value_name = "TIME", value_parser = values::duration, help_heading = "Resume")]
+    pub resume_within: Option<Duration>,
+}
+
+/// The program's command with all added flags.
+pub(super) fn augment(command: Command) -> Command {
+    GROUPS
+        .iter()
+        .fold(command, |command, (group, name, augment)| {
+            // Unlike `mut_subcommand`, this keeps the order of the commands.
+            command.mut_subcommands(|above| {
+                if above.get_name() != *group {
+                    return above;
+                }
+                above.mut_subcommands(|it| {
+                    if it.get_name() == *name {
+                        augment(it)
+                    } else {
+                        it
+                    }
+                })
+            })
+        })
+}
+
+/// False for a flag that was added to the command at `path` while another command had it already: its variable may be
+/// set for that one.
+pub(super) fn reads_variable(path: &[&str], flag: &str) -> bool {
+    fn has(command: &Command, flag: &str) -> bool {
+        let mut flags = command.get_arguments();
+        flags.any(|arg| arg.get_long() == Some(flag))
+    }
+    fn is_anywhere(command: &Command, flag: &str) -> bool {
+        has(command, flag) || command.get_subcommands().any(|it| is_anywhere(it, flag))
+    }
+    let program = Cli::command();
+    let mut names = path.iter();
+    let own = names.try_fold(&program, |above, name| above.find_subcommand(name));
+    has(&program, flag) || own.is_some_and(|own| has(own, flag)) || !is_anywhere(&program, flag)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsString;
+
+    use super::super::{CommandLine, Environment};
+    use super::*;
+
+    #[test]
+    fn an_added_flag_ignores_the_variable_of_another_command() {
+        let environment = Environment::of([("ELYSIACTL_RESUME_WITHIN", "1h")]);
+        let parse = |words: &str| {
+            CommandLine::parse(words.split(' ').map(OsString::from), &environment).unwrap()
+        };
+        let within = |words: &str| parse(words).added::<JobsResumeFlags>().unwrap();
+        assert_eq!(within("e jobs resume 1").resume_within, None);
+        let typed = within("e jobs resume 1 --resume-within 2s").resume_within;
+        assert_eq!(typed, Some(Duration::from_secs(2)));
+        let backup = parse("e col backup A").invocation;
+        assert!(backup.variables.contains_key("resume-within"));
+    }
+}
