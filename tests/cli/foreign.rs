@@ -210,16 +210,11 @@ const ROWS: &[Row] = &[
     ),
 ];
 
-/// The inputs, if they lie beside the checkout.
-pub fn inputs() -> Option<PathBuf> {
+/// The inputs beside the checkout.
+pub fn inputs() -> PathBuf {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/inputs");
-    let is_there = folder.exists();
-    assert!(
-        is_there || std::env::var_os("CI").is_none(),
-        "{} is missing",
-        folder.display()
-    );
-    is_there.then_some(folder)
+    assert!(folder.exists(), "{} is missing", folder.display());
+    folder
 }
 
 fn empty() -> World {
@@ -258,8 +253,9 @@ fn judge(row: &Row, world: &World, ended: &Ended) -> Result<(), String> {
 }
 
 #[test]
+#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn every_shape_that_people_have_is_restored_whole_or_refused_by_name() {
-    let Some(folder) = inputs() else { return };
+    let folder = inputs();
     let mut wrong = Vec::new();
     for row in ROWS {
         let world = empty();
@@ -289,8 +285,9 @@ fn bits(vector: &Value) -> Vec<u32> {
 
 /// The server's own export has neither definitions nor states of tenants.
 #[test]
+#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
-    let Some(inputs) = inputs() else { return };
+    let inputs = inputs();
     let export = inputs.join("../server/export-1.40");
     let world = empty();
     let words = format!("col restore {}/nightly", export.display());
@@ -337,8 +334,9 @@ fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
 
 /// A setting that the server does not know is never dropped with exit code 0.
 #[test]
+#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn definitions_are_created_in_any_shape_and_with_all_settings() {
-    let Some(inputs) = inputs() else { return };
+    let inputs = inputs();
     for (file, code, says) in [
         ("B04-classes1.json", 0, "collection `TryArt` is created"),
         ("B04-name.json", 0, "collection `TryArt` is created"),
@@ -360,8 +358,9 @@ fn definitions_are_created_in_any_shape_and_with_all_settings() {
 
 /// Auto-schema would guess a data type for values that the collection does not define, for good.
 #[test]
+#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn a_merge_never_lets_the_server_guess_a_property() {
-    let Some(inputs) = inputs() else { return };
+    let inputs = inputs();
     let inputs = inputs.display();
     for (file, with_force, says) in [
         ("X3-extra.json", 0, "`extra` (text)"),
@@ -393,8 +392,9 @@ fn a_merge_never_lets_the_server_guess_a_property() {
 }
 
 #[test]
+#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn a_collection_whose_module_is_missing_is_restored_without_it_if_that_is_asked_for() {
-    let Some(inputs) = inputs() else { return };
+    let inputs = inputs();
     let settings = Settings {
         modules: vec!["text2vec-openai".to_owned()],
         ..Settings::default()

@@ -30,17 +30,10 @@ use session::{Outcome, parts, replay};
 const REPLAYED: usize = 1392;
 
 #[test]
+#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn the_sandbox_answers_the_recorded_exchanges_as_the_real_server_did() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/server/transcripts");
-    let Ok(manifest) = std::fs::read_to_string(folder.join("manifest.json")) else {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "the recordings are missing at {}",
-            folder.display()
-        );
-        println!("left out: there are no recordings at {}", folder.display());
-        return;
-    };
+    let manifest = std::fs::read_to_string(folder.join("manifest.json")).expect("the recordings");
     let manifest: Value = serde_json::from_str(&manifest).expect("manifest.json is JSON");
     let files = manifest["files"]
         .as_object()
@@ -125,11 +118,10 @@ fn the_sandbox_answers_exchanges_of_our_own() {
 }
 
 #[test]
+#[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn recorded_calls_read_as_their_recorded_form() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/server/transcripts");
-    let Ok(files) = std::fs::read_dir(folder) else {
-        return;
-    };
+    let files = std::fs::read_dir(folder).expect("the recordings");
     let canonical = Canonical::new();
     for file in files.map(|file| file.expect("a file").path()) {
         let text = std::fs::read_to_string(&file).expect("a recording can be read");
