@@ -8,6 +8,7 @@ use std::sync::MutexGuard;
 use std::time::Duration;
 
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::shapes::{
@@ -17,9 +18,10 @@ use crate::cli::listeners::shapes::{
 use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::causes;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
 use crate::sync::Mutex;
+use ReleasedValue::{Minus, Same};
 
 /// The version of the line format.
 const SCHEMA: u32 = 1;
@@ -27,6 +29,105 @@ const SCHEMA: u32 = 1;
 const STATUS_EVERY: Duration = Duration::from_secs(1);
 /// The maximum number of warnings in the summary.
 const KEPT_WARNINGS: usize = 100;
+
+/// Members that an earlier release printed under another name. They are printed beside the current ones.
+const RELEASED_NAMES: [ReleasedNames; 6] = [
+    ReleasedNames {
+        kind: "status",
+        list: None,
+        names: &[
+            ("stage", Same("doing")),
+            ("accepted", Minus("objects_done", "objects_rejected")),
+            ("rejected", Same("objects_rejected")),
+            ("total", Same("objects_total")),
+        ],
+    },
+    ReleasedNames {
+        kind: "summary",
+        list: None,
+        names: &[("rejects", Same("objects_rejected"))],
+    },
+    ReleasedNames {
+        kind: "summary",
+        list: Some("jobs"),
+        names: &[
+            ("accepted", Minus("objects_done", "objects_rejected")),
+            ("rejected", Same("objects_rejected")),
+            ("total", Same("objects_total")),
+        ],
+    },
+    ReleasedNames {
+        kind: "comparison",
+        list: None,
+        names: &[
+            ("one", Same("a")),
+            ("two", Same("b")),
+            ("shown", Same("differences_shown")),
+            ("settings", Same("different_settings")),
+            ("aliases", Same("different_aliases")),
+            ("tenants", Same("different_tenants")),
+            ("missing", Same("objects_only_in_a")),
+            ("extra", Same("objects_only_in_b")),
+            ("different", Same("different_objects")),
+            ("repeated", Same("repeated_objects")),
+            ("unreadable", Same("unreadable_objects")),
+            ("left_out", Same("not_compared")),
+        ],
+    },
+    ReleasedNames {
+        kind: "difference",
+        list: None,
+        names: &[("one", Same("a")), ("two", Same("b"))],
+    },
+    ReleasedNames {
+        kind: "difference",
+        list: Some("parts"),
+        names: &[
+            ("one", Same("a")),
+            ("two", Same("b")),
+            ("one_bits", Same("a_bits")),
+            ("two_bits", Same("b_bits")),
+        ],
+    },
+];
+
+/// The earlier names in one type of line.
+struct ReleasedNames {
+    kind: &'static str,
+    /// The list whose items have the names; `None` for the line itself.
+    list: Option<&'static str>,
+    names: &'static [(&'static str, ReleasedValue)],
+}
+
+/// The value of an earlier name, in terms of current members.
+enum ReleasedValue {
+    Same(&'static str),
+    Minus(&'static str, &'static str),
+}
+
+impl ReleasedNames {
+    fn add_to(&self, body: &mut Value) {
+        let objects = match self.list {
+            None => std::slice::from_mut(body),
+            Some(list) => match body.get_mut(list) {
+                Some(Value::Array(items)) => items.as_mut_slice(),
+                _ => return,
+            },
+        };
+        for object in objects.iter_mut().filter_map(Value::as_object_mut) {
+            for (name, value) in self.names {
+                let number = |name: &str| object.get(name)?.as_u64();
+                let value = match *value {
+                    Same(current) => object.get(current).cloned(),
+                    Minus(all, part) => number(all)
+                        .zip(number(part))
+                        .map(|(all, part)| all.saturating_sub(part).into()),
+                };
+                object.extend(value.map(|value| ((*name).to_owned(), value)));
+            }
+        }
+    }
+}
 
 /// A listener that writes JSON lines.
 pub struct JsonLines {
@@ -68,11 +169,7 @@ impl JsonLines {
     }
 
     /// Writes one line of data of this type.
-    pub fn data(
-        &self,
-        kind: &str,
-        mut members: serde_json::Map<String, serde_json::Value>,
-    ) -> Result<()> {
+    pub fn data(&self, kind: &str, mut members: serde_json::Map<String, Value>) -> Result<()> {
         // If a row is about a job, `job` is that one; a line must not have the same key twice.
         let progress = self.progress();
         let job = members.remove("job");
@@ -151,6 +248,10 @@ impl JsonLines {
 }
 
 fn line(clock: &Clock, kind: &str, job: Option<&str>, body: impl Serialize) -> Result<String> {
+    let failed = |cause| Error::new(Kind::Failed, "cannot write JSON output").with_cause(cause);
+    let mut body = serde_json::to_value(body).map_err(failed)?;
+    let released = RELEASED_NAMES.iter().filter(|names| names.kind == kind);
+    released.for_each(|names| names.add_to(&mut body));
     let line = Line {
         schema: SCHEMA,
         kind,
@@ -158,9 +259,7 @@ fn line(clock: &Clock, kind: &str, job: Option<&str>, body: impl Serialize) -> R
         job,
         body,
     };
-    serde_json::to_string(&line).map_err(|cause| {
-        Error::new(crate::error::Kind::Failed, "cannot write JSON output").with_cause(cause)
-    })
+    serde_json::to_string(&line).map_err(failed)
 }
 
 /// The line about the progress of a run.
@@ -238,12 +337,11 @@ impl Listener for JsonLines {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
     use crate::cli::listeners::testing::*;
     use crate::cli::output::testing::{Captured, Hands, failing};
-    use crate::error::Kind;
 
     fn machine() -> (JsonLines, Captured, Hands) {
         let (captured, hands) = (Captured::default(), Hands::default());
@@ -278,20 +376,38 @@ mod tests {
         start(&machine, Some(120_000), 41_300);
         hands.forward(Duration::from_secs(10));
         commit(&machine, 60_000);
+        let head = r#"{"schema":1,"type":"plan","time":"2026-02-01T10:30:00Z","job":null,"#;
+        assert!(captured.text().starts_with(head), "{}", captured.text());
+        let lines = lines(&captured);
+        assert_eq!(types(&captured), ["plan", "status", "status"]);
         assert_eq!(
-            captured.text(),
-            "{\"schema\":1,\"type\":\"plan\",\"time\":\"2026-02-01T10:30:00Z\",\"job\":null,\
-             \"title\":\"back up `Article`\",\"fields\":[{\"name\":\"objects\",\"value\":\"120,000\"}],\"objects\":120000}\n\
-             {\"schema\":1,\"type\":\"status\",\"time\":\"2026-02-01T10:30:00Z\",\"job\":\"7f3c9a1b\",\
-             \"kind\":\"backup\",\"subject\":\"Article\",\"doing\":null,\"resumed\":true,\"stopping\":false,\
-             \"objects_done\":41300,\"objects_rejected\":0,\"objects_total\":120000,\"bytes\":413000000,\"batches\":413,\
-             \"percent\":34,\"objects_per_second\":null,\"seconds_left_estimate\":null,\
-             \"retries\":0,\"last_error\":null,\"workers\":null,\"batch_size\":null,\"memory_bytes\":null}\n\
-             {\"schema\":1,\"type\":\"status\",\"time\":\"2026-02-01T10:30:10Z\",\"job\":\"7f3c9a1b\",\
-             \"kind\":\"backup\",\"subject\":\"Article\",\"doing\":null,\"resumed\":true,\"stopping\":false,\
-             \"objects_done\":60000,\"objects_rejected\":0,\"objects_total\":120000,\"bytes\":600000000,\"batches\":600,\
-             \"percent\":50,\"objects_per_second\":1870.0,\"seconds_left_estimate\":33,\
-             \"retries\":0,\"last_error\":null,\"workers\":null,\"batch_size\":null,\"memory_bytes\":null}\n"
+            lines[0],
+            json!({"schema": 1, "type": "plan", "time": "2026-02-01T10:30:00Z", "job": null,
+                   "title": "back up `Article`", "fields": [{"name": "objects", "value": "120,000"}], "objects": 120_000})
+        );
+        assert_eq!(
+            (&lines[1]["objects_done"], &lines[1]["objects_per_second"]),
+            (&json!(41_300), &json!(null))
+        );
+        assert_eq!(
+            lines[2],
+            json!({"schema": 1, "type": "status", "time": "2026-02-01T10:30:10Z", "job": "7f3c9a1b",
+                   "kind": "backup", "subject": "Article", "doing": null, "resumed": true, "stopping": false,
+                   "objects_done": 60_000, "objects_rejected": 0, "objects_total": 120_000, "bytes": 600_000_000,
+                   "batches": 600, "percent": 50, "objects_per_second": 1870.0, "seconds_left_estimate": 33,
+                   "retries": 0, "last_error": null, "workers": null, "batch_size": null, "memory_bytes": null,
+                   "stage": null, "accepted": 60_000, "rejected": 0, "total": 120_000})
+        );
+    }
+
+    #[test]
+    fn the_released_member_accepted_does_not_count_rejected_objects() {
+        let body = json!({"jobs": [{"objects_done": 10, "objects_rejected": 3}]});
+        let text = line(&Hands::default().clock(), "summary", None, body).unwrap();
+        let summary: Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(
+            summary["jobs"],
+            json!([{"objects_done": 10, "objects_rejected": 3, "accepted": 7, "rejected": 3}])
         );
     }
 
@@ -359,7 +475,7 @@ mod tests {
                    "error": {"exit_code": 5, "message": "cannot reach Weaviate", "kept": null, "hint": "start it",
                              "causes": ["connection refused"]},
                    "archives": [], "rejects_files": [], "report_files": [],
-                   "jobs": [], "objects_rejected": 0, "warnings": [], "seconds": 0.0})
+                   "jobs": [], "objects_rejected": 0, "rejects": 0, "warnings": [], "seconds": 0.0})
         );
     }
 
