@@ -1,7 +1,6 @@
 //! A restored backup is equal to the original, for each kind of collection, format and destination.
 
 mod definitions;
-mod earlier;
 mod foreign;
 mod kinds;
 mod merge;

@@ -1,0 +1,58 @@
+//! Archives and catalogues of each release are opened whole.
+
+use elysiactl::catalog;
+use elysiactl::storage::Local;
+
+use crate::{RELEASES, copy_folder, entries, released, server};
+
+#[test]
+fn archives_of_every_release_are_verified_and_restored() {
+    let mut count = 0;
+    for release in RELEASES {
+        let world = server(&released("server.json"));
+        let folder = world.path().join(release);
+        copy_folder(&released(release).join("archives"), &folder, &|_, _| {});
+        for archive in entries(&folder) {
+            let archive = archive.display();
+            count += 1;
+            let verified = world.run(&format!("col verify {archive}")).with(0);
+            assert!(!verified.stderr.contains("warning"), "{verified:#?}");
+            let restore = format!("col restore {archive} --name Copy{count}");
+            world.run(&restore).with(0);
+            world.assert_equal("Article", &format!("Copy{count}"));
+        }
+    }
+    assert_eq!(count, 14);
+}
+
+#[test]
+fn an_archive_from_a_pipe_is_restored_from_a_pipe() {
+    let world = server(&released("server.json"));
+    let mut command = world.command("col restore - --name Copy");
+    command.stdin(std::fs::File::open(released("74c35ea/archives/pipe.json")).unwrap());
+    support::program::start(command).wait().with(0);
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_released_catalogue_is_read_and_extended() {
+    let world = server(&released("server.json"));
+    let folder = world.path().join("out");
+    copy_folder(&released("74c35ea/catalogue"), &folder, &|_, _| {});
+    // The program would read the archives again if it could not read the catalogue.
+    assert_eq!(catalog::cached(&Local::at(&folder)).unwrap().len(), 1);
+    world
+        .run("col restore latest:Article --from out --name Copy")
+        .with(0);
+    world.assert_equal("Article", "Copy");
+
+    world.run("col backup Author -o out").with(0);
+    let lines = world.run("backups ls --from out --json").with(0).json();
+    let listed = |name: &str| lines.iter().find(|line| line["collection"] == name);
+    assert_eq!(listed("Author").unwrap()["objects"], 7);
+    let article = listed("Article").unwrap();
+    assert_eq!(article["objects"], 14);
+    assert_eq!(article["status"], "verified");
+    assert_eq!(article["cluster"], "example");
+    assert_eq!(article["tags"][0], "nightly");
+}

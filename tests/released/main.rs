@@ -1,0 +1,130 @@
+//! What a release accepted, printed or wrote still works. Each release has a folder; see README.md.
+
+mod archives;
+mod jobs;
+#[path = "74c35ea/library.rs"]
+mod library;
+mod lists;
+
+use std::path::{Path, PathBuf};
+
+use elysiactl::sandbox::{Activity, Settings};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use support::program::World;
+use uuid::Uuid;
+
+/// The released commits, oldest first.
+const RELEASES: [&str; 2] = ["791078a", "74c35ea"];
+
+/// A path below this folder.
+fn released(path: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    folder.join(path)
+}
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// The entries of a folder, sorted.
+fn entries(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).unwrap();
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    paths
+}
+
+/// Copies a folder. `change` gets the target and the content of each file, and may change both.
+fn copy_folder(from: &Path, to: &Path, change: &dyn Fn(&mut PathBuf, &mut Vec<u8>)) {
+    std::fs::create_dir_all(to).unwrap();
+    for path in entries(from) {
+        let mut target = to.join(path.file_name().unwrap());
+        if path.is_dir() {
+            copy_folder(&path, &target, change);
+        } else {
+            let mut content = std::fs::read(&path).unwrap();
+            change(&mut target, &mut content);
+            std::fs::write(target, content).unwrap();
+        }
+    }
+}
+
+/// A collection as `record.py` describes it.
+#[derive(Deserialize)]
+struct Collection {
+    definition: Value,
+    tenants: Vec<String>,
+    inactive: Vec<String>,
+    objects: Vec<Objects>,
+    #[serde(default)]
+    shards: Vec<String>,
+    #[serde(default)]
+    is_blocked: bool,
+}
+
+/// Objects of one tenant that were created in the same millisecond. An object is made from its number.
+#[derive(Deserialize)]
+struct Objects {
+    tenant: String,
+    #[serde(default)]
+    created: i64,
+    numbers: Vec<i32>,
+}
+
+impl Collection {
+    fn all_in(file: &Path) -> Vec<Collection> {
+        serde_json::from_str(&read(file)).unwrap()
+    }
+
+    fn name(&self) -> &str {
+        self.definition["class"].as_str().unwrap()
+    }
+
+    fn create(&self, world: &World) {
+        let (store, name) = (world.store(), self.name());
+        let mut definition = self.definition.clone();
+        if !self.tenants.is_empty() {
+            // The server returns this setting, but refuses it beside tenants.
+            definition.as_object_mut().unwrap().remove("shardingConfig");
+        }
+        store.create(&definition).unwrap();
+        for tenant in &self.tenants {
+            store.add_tenant(name, tenant, Activity::Hot);
+        }
+        // Objects that had the same creation time get the same one again.
+        let mut batches = std::collections::BTreeMap::<i64, Vec<Value>>::new();
+        for objects in &self.objects {
+            for number in &objects.numbers {
+                let tenant = Some(&objects.tenant).filter(|tenant| !tenant.is_empty());
+                batches.entry(objects.created).or_default().push(json!({
+                    "class": name, "id": id(*number), "tenant": tenant,
+                    "properties": {"title": number.to_string()}, "vector": [number, 0.5],
+                }));
+            }
+        }
+        for objects in batches.values() {
+            let body = json!({"objects": objects}).to_string();
+            support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
+        }
+        assert_eq!(store.count(name), batches.values().flatten().count());
+        for tenant in &self.inactive {
+            store.set_activity(name, tenant, Activity::Cold);
+        }
+        store.set_read_only(name, self.is_blocked);
+    }
+}
+
+/// A negative number is another version of the object with the positive number.
+fn id(number: i32) -> Uuid {
+    Uuid::from_u128(number.unsigned_abs().into())
+}
+
+/// A server with the collections in this file.
+fn server(file: &Path) -> World {
+    let world = World::new(Settings::default());
+    for collection in Collection::all_in(file) {
+        collection.create(&world);
+    }
+    world
+}

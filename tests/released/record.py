@@ -1,0 +1,466 @@
+"""Records what a released program accepts, prints and writes. See README.md."""
+
+import argparse
+import contextlib
+import gzip
+import http.client
+import http.server
+import json
+import re
+import shutil
+import socket
+import subprocess
+import tempfile
+import threading
+import uuid
+from dataclasses import dataclass
+from pathlib import Path
+
+SMALL = "--batch-size 4 --workers 1"
+PAGE = r"GET /v1/objects\?.*limit=4"
+BATCH = "POST /v1/batch/objects"
+ARTICLES = "col backup Article -o in --compression zstd"
+NOTES = "col backup Note -o in --compression zstd --activate-tenants"
+AUTHORS = "col backup Author -o in --compression zstd"
+INPUTS = {
+    "ids.txt": "".join(f"{uuid.UUID(int=n)}\n" for n in range(1, 12)),
+    "patch.json": '{"description": "patched"}\n',
+}
+
+
+@dataclass
+class Job:
+    """A command that is killed after the server has processed its request number `count` that matches `request`."""
+
+    words: str
+    request: str
+    count: int
+    before: tuple[str, ...] = ()
+    store: str = "sled"
+
+
+JOBS = {
+    "backup": Job(f"col backup Article -o out {SMALL}", PAGE, 3),
+    "backup-folder": Job(f"col backup Article -o out --format jsonl --part-size 1 {SMALL}", PAGE, 3, store="file"),
+    "backup-tenants": Job(f"col backup Note -o out --activate-tenants {SMALL}", PAGE + ".*tenant=cold", 2),
+    "backup-blocked": Job(f"col backup Article -o out --block-writes {SMALL}", PAGE, 3),
+    "restore": Job(f"col restore in/Article.json.zst --name Copy {SMALL}", BATCH, 3, (ARTICLES,)),
+    "restore-patched": Job(
+        f"col restore in/Article.json.zst --name Copy --schema-patch patch.json {SMALL}", BATCH, 3, (ARTICLES,)
+    ),
+    "restore-created": Job(f"col restore in/Article.json.zst --name Copy {SMALL}", "POST /v1/schema$", 1, (ARTICLES,)),
+    "restore-tenants": Job(f"col restore in/Note.json.zst --name Copy {SMALL}", BATCH, 3, (NOTES,)),
+    "restore-merge": Job(
+        f"col restore in/Article.json.zst --name Author --merge --force {SMALL}", BATCH, 3, (ARTICLES,)
+    ),
+    "restore-two": Job(
+        f"col restore in/Article.json.zst in/Author.json.zst --name-suffix Copy --schema-patch patch.json {SMALL}",
+        BATCH,
+        3,
+        (ARTICLES, AUTHORS),
+    ),
+    "clear": Job("col clear Article --force --method recreate", "DELETE /v1/schema/Article$", 1),
+    "clear-tenants": Job("col clear Note --force --with-inactive", "DELETE /v1/schema/Note$", 1),
+    "clear-inactive": Job("col clear Note --force", "DELETE /v1/schema/Note$", 1),
+    "clear-by-id": Job(f"col clear Article --force --method by-id {SMALL}", "DELETE /v1/batch/objects", 2),
+    "clear-ids": Job(f"col clear Article --force --ids @ids.txt {SMALL}", "DELETE /v1/batch/objects", 2),
+    "copy": Job(f"col copy Article Copy {SMALL}", BATCH, 3),
+}
+
+ARCHIVES = {
+    "document.json": "",
+    "document.json.gz": "--compression gzip",
+    "document.json.zst": "--compression zstd",
+    "document.json.lz4": "--compression lz4",
+    "folder-none": "--format jsonl --compression none",
+    "folder-zstd": "--format jsonl --compression zstd",
+    "folder-parquet": "--format parquet",
+}
+
+PRINTING = [
+    "col backup Article -o out --dry-run",
+    "col backup Note -o out --activate-tenants",
+    "col restore archive.json --name Copy",
+    "col copy Article Other",
+    "col verify archive.json",
+    "col verify archive.json --live",
+    "col diff Article Author",
+    "col clear Copy --force",
+    "col backup Nothing",
+    "col ls",
+    "col show Article",
+    "jobs ls",
+    "backups ls --from out",
+    "backups check --from out",
+    "backups prune --from out --dry-run",
+    "health",
+    "config show",
+]
+
+# What the tests replace with their own time, so that a job is not too old to be continued.
+MOMENTS = {
+    r'"\d{4}-\d\d-\d\dT[\d:.]+Z"': '"{now}"',
+    r'"\d{10}(000|999)"': r'"{seconds}\1"',
+    r'"among":"[^"]*"': '"among":"another boot"',
+}
+
+# Commands that change nothing, to try the variables of their flags.
+HARMLESS = {
+    "elysiactl": "config show",
+    "col backup": "col backup Article --dry-run",
+    "col restore": "col restore archive.json --name Copy --dry-run",
+    "col clear": "col clear Article --dry-run",
+    "col copy": "col copy Article Copy --dry-run",
+    "col verify": "col verify archive.json",
+    "col diff": "col diff Article Author",
+    "backups ls": "backups ls",
+    "backups check": "backups check",
+    "backups prune": "backups prune --dry-run",
+    "jobs ls": "jobs ls",
+    "jobs cancel": "jobs cancel 00000000",
+    "jobs prune": "jobs prune --dry-run",
+}
+
+# A valid value for each kind of flag, by the flag or by the name that the help gives its value.
+VALUES = {
+    "--env-file": "/dev/null",
+    "N": "2",
+    "D": "2",
+    "PORT": "0",
+    "TIME": "5m",
+    "SIZE": "512MB",
+    "RATE": "20/s",
+    "URL": "http://127.0.0.1:1",
+    "SERVER": "http://127.0.0.1:1",
+    "ADDRESS": "127.0.0.1:0",
+    "ID": str(uuid.UUID(int=1)),
+    "OLD=NEW": "A=B",
+    "NAME=@FILE": "A=@b",
+}
+
+
+def remove(path):
+    if path.is_dir():
+        shutil.rmtree(path)
+    path.unlink(missing_ok=True)
+
+
+class Proxy(http.server.BaseHTTPRequestHandler):
+    """Forwards requests to the sandbox, and kills the program at the chosen one."""
+
+    def forward(self):
+        world = self.server.world
+        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        status, reply = world.request(self.command, self.path, body)
+        if world.job and re.match(world.job.request, f"{self.command} {self.path}"):
+            world.seen += 1
+            if world.seen == world.job.count:
+                world.child.kill()
+                return
+        with contextlib.suppress(ConnectionError):
+            self.send_response(status)
+            self.send_header("content-type", "application/json")
+            self.send_header("content-length", str(len(reply)))
+            self.end_headers()
+            self.wfile.write(reply)
+
+    do_GET = do_HEAD = do_POST = do_PUT = do_PATCH = do_DELETE = forward
+
+    def log_message(self, *_):
+        pass
+
+
+class World:
+    """A sandbox with the collections of `server.json`, and a folder in which the released program runs."""
+
+    def __init__(self, options):
+        self.options, self.job, self.seen, self.child = options, None, 0, None
+
+    def __enter__(self):
+        self.root = Path(tempfile.mkdtemp()).resolve()
+        words = [self.options.sandbox, "sandbox", "--port", "0", "--json"]
+        self.sandbox = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env={})
+        started = json.loads(self.sandbox.stdout.readline())
+        self.address, self.grpc = started["url"].removeprefix("http://"), started["grpc_url"]
+        self.proxy = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
+        self.proxy.world = self
+        self.url = f"http://127.0.0.1:{self.proxy.server_port}"
+        threading.Thread(target=self.proxy.serve_forever, daemon=True).start()
+        for collection in json.loads(Path(__file__).with_name("server.json").read_text()):
+            self.create(collection)
+        return self
+
+    def __exit__(self, *_):
+        self.proxy.shutdown()
+        self.sandbox.kill()
+        self.sandbox.wait()
+        shutil.rmtree(self.root)
+
+    def request(self, method, path, body=b""):
+        with contextlib.closing(http.client.HTTPConnection(self.address)) as connection:
+            connection.request(method, path, body, {"content-type": "application/json"})
+            reply = connection.getresponse()
+            return reply.status, reply.read()
+
+    def call(self, method, path, body=None):
+        status, reply = self.request(method, path, json.dumps(body) if body else b"")
+        assert status == 200, (path, reply)
+        return json.loads(reply)
+
+    def set_inactive(self, name, tenants, status):
+        if tenants:
+            self.call("PUT", f"/v1/schema/{name}/tenants", [{"name": it, "activityStatus": status} for it in tenants])
+
+    def create(self, collection):
+        name = self.call("POST", "/v1/schema", collection["definition"])["class"]
+        for batch in collection["objects"]:
+            tenant = batch["tenant"]
+            if tenant:
+                self.call("POST", f"/v1/schema/{name}/tenants", [{"name": tenant}])
+            objects = [
+                {"class": name, "id": str(uuid.UUID(int=abs(n))), "properties": {"title": str(n)}, "vector": [n, 0.5]}
+                | ({"tenant": tenant} if tenant else {})
+                for n in batch["numbers"]
+            ]
+            self.call("POST", "/v1/batch/objects", {"objects": objects})
+        self.set_inactive(name, collection["inactive"], "COLD")
+
+    def collections(self):
+        """The state of the server in the form of `server.json`."""
+        found = []
+        for definition in self.call("GET", "/v1/schema")["classes"]:
+            name = definition["class"]
+            has_tenants = definition["multiTenancyConfig"]["enabled"]
+            tenants = self.call("GET", f"/v1/schema/{name}/tenants") if has_tenants else []
+            shards = [] if has_tenants else self.call("GET", f"/v1/schema/{name}/shards")
+            inactive = [it["name"] for it in tenants if it["activityStatus"] == "COLD"]
+            self.set_inactive(name, inactive, "HOT")
+            batches = {}
+            for tenant in [it["name"] for it in tenants] if has_tenants else [""]:
+                page = self.call("GET", f"/v1/objects?class={name}&limit=99" + (tenant and f"&tenant={tenant}"))
+                for it in page["objects"] or []:
+                    batches.setdefault((tenant, it["creationTimeUnix"]), []).append(int(it["properties"]["title"]))
+            self.set_inactive(name, inactive, "COLD")
+            found.append(
+                {
+                    "objects": [{"tenant": t, "created": at, "numbers": it} for (t, at), it in batches.items()],
+                    "tenants": [it["name"] for it in tenants],
+                    "inactive": inactive,
+                    "shards": [it["name"] for it in shards],
+                    "is_blocked": any(it["status"] == "READONLY" for it in shards),
+                    "definition": definition,
+                }
+            )
+        return "[\n" + ",\n".join(json.dumps(it, separators=(",", ":")) for it in found) + "\n]\n"
+
+    def run(self, words, **variables):
+        environment = {"HOME": self.root, "XDG_STATE_HOME": self.root / "state", "WEAVIATE_URL": self.url}
+        environment |= {"WEAVIATE_GRPC_URL": self.grpc, "ELYSIACTL_TRANSPORT": "rest"} | variables
+        pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        self.child = subprocess.Popen([self.options.program, *words.split()], cwd=self.root, env=environment, **pipes)
+        return subprocess.CompletedProcess(words, None, *self.child.communicate(timeout=120)), self.child.returncode
+
+    def output(self, words, **variables):
+        ended, code = self.run(words, **variables)
+        assert code == 0, (code, ended)
+        return ended.stdout
+
+    def label(self):
+        """The flag that keeps the address of the server out of an archive, if the program has it."""
+        return "--cluster-label example" if b"--cluster-label" in self.output("col backup --help") else ""
+
+    def backup(self, words, name):
+        """Runs a backup and gives its archive this name."""
+        archive = self.root / self.output(words).decode().strip()
+        return archive.rename(archive.with_name(name))
+
+    def save(self, source, target):
+        """Copies files. Texts get placeholders for this machine and this time, and journals are compressed."""
+        own = {str(self.root): "{root}", self.url: "{url}", self.grpc: "{grpc}"}
+        own[f'"{socket.gethostname()}"'] = '"{host}"'
+        for path in (it for it in source.rglob("*") if it.is_file()):
+            if path.name.startswith(".claim-") or ".readers" in path.parts:
+                continue
+            content, to = path.read_bytes(), target / path.relative_to(source)
+            is_of_a_job = "state" in path.parts or path.name.endswith((".lease", ".report.json"))
+            if is_of_a_job and "journal" not in path.parts:
+                text = content.decode()
+                for value, placeholder in own.items():
+                    text = text.replace(value, placeholder)
+                for pattern, placeholder in MOMENTS.items():
+                    text = re.sub(pattern, placeholder, text) if path.name.endswith(("state.json", ".lease")) else text
+                content = text.encode()
+            assert not any(value.encode() in content for value in own), path
+            if "journal" in path.parts:
+                content, to = gzip.compress(content, mtime=0), to.with_name(to.name + ".packed")
+            to.parent.mkdir(parents=True, exist_ok=True)
+            to.write_bytes(content)
+
+
+def record_job(options, job, target):
+    with World(options) as world:
+        for words in job.before:
+            world.backup(f"{words} {world.label()}", words.split()[2] + ".json.zst")
+        for path in [*world.root.glob("in/.*"), world.root / "state"]:
+            remove(path)
+        for name in (it for it in INPUTS if it in job.words):
+            (world.root / name).write_text(INPUTS[name])
+        for name in {"Article", "Author", "Note"} - set(job.words.split()):
+            world.request("DELETE", f"/v1/schema/{name}")
+        words = f"{job.words} {world.label()}".strip() if job.words.startswith("col backup") else job.words
+        world.job = job
+        ended, code = world.run(words, ELYSIACTL_JOURNAL_STORE=job.store)
+        # The release lacks a flag, or refuses the command without one.
+        if code in (2, 7):
+            print(f"left out: {words}: {ended.stderr.decode().splitlines()[0]}")
+            return
+        assert code == -9, (code, ended)
+        world.job = None
+        world.save(world.root, target / "files")
+        (target / "command.txt").write_text(words + "\n")
+        (target / "killed.json").write_text(world.collections())
+        world.output(words + " --resume")
+        (target / "finished.json").write_text(world.collections())
+
+
+def record_jobs(options, target):
+    for name, job in JOBS.items():
+        record_job(options, job, target / "jobs" / name)
+
+
+def record_archives(options, target):
+    with World(options) as world:
+        label = world.label()
+        for name, flags in ARCHIVES.items():
+            if world.run(f"col backup Article {flags} --dry-run")[1] == 0:
+                world.backup(f"col backup Article -o out {flags} {label}", name)
+        if world.run("backups --help")[1] == 0:
+            (world.root / "out/pipe.json").write_bytes(world.output(f"col backup Article -o - {label}"))
+            world.output(f"col backup Article -o catalogue --compression zstd --verify --tag nightly {label}")
+            world.output("backups ls --from catalogue")
+            world.save(world.root / "catalogue", target / "catalogue")
+        for path in world.root.glob("out/.*"):
+            remove(path)
+        world.save(world.root / "out", target / "archives")
+
+
+def members(value, path):
+    """The path and the type of every member."""
+    kinds = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
+    yield f"{path} {kinds.get(type(value), 'null')}"
+    for item in value if isinstance(value, list) else []:
+        yield from members(item, path + "[]")
+    for name, member in value.items() if isinstance(value, dict) and not path.endswith(".definition") else []:
+        yield from members(member, f"{path}.{name}")
+
+
+def record_output(options, target):
+    text, known = "", set()
+    with World(options) as world:
+        world.backup("col backup Article -o .", "archive.json")
+        for words in PRINTING:
+            ended, code = world.run(words + " --json")
+            lines = [json.loads(line) for line in ended.stdout.splitlines()]
+            # Later releases gave each kind of `row` a type of its own.
+            found = {it for line in lines if line["type"] != "row" for it in members(line, line["type"])}
+            if code != 2:
+                new = sorted(it for it in found if it not in known or it.startswith("plan."))
+                text += f"{code} {words}\n" + "".join(f"  {it}\n" for it in new)
+                known |= found
+    (target / "output.txt").write_text(text)
+
+
+def flags(world, command):
+    """The lines of `commands.txt` for a command and those below it."""
+    text = world.output(f"{command} --help").decode()
+    yield command or "elysiactl"
+    if listed := re.search(r"\[possible values: ([^]]+)]", text.split("\nOptions:")[0]):
+        yield "  ARGUMENT " + listed[1].replace(",", "")
+    for block in re.split(r"\n(?= {2}-\w, --| {6}--)", text)[1:]:
+        short, long, name = re.match(r" +(?:(-\w), )?(--[\w-]+)(?:\[?[ =]\[?<([^>]+)>)?", block).groups()
+        listed = re.search(r"\[possible values: ([^]]+)]", block)
+        values = listed[1].split(", ") if listed else re.findall(r"^ +- ([\w-]+)(?::|$)", block, re.MULTILINE)
+        values = values or ([VALUES.get(long, VALUES.get(name, "A"))] if name else [])
+        if long not in ("--help", "--version"):
+            yield "  " + " ".join([f"{long},{short}" if short else long, *values])
+    below = re.search(r"^Commands:\n(.*?)\n\n", text, re.MULTILINE | re.DOTALL)
+    for name in re.findall(r"^  (\w+)", below[1], re.MULTILINE) if below else []:
+        if name != "help":
+            yield from flags(world, f"{command} {name}".strip())
+
+
+def record_commands(options, target):
+    with World(options) as world:
+        lines = list(flags(world, ""))
+    everywhere = lines[1 : next(n for n, line in enumerate(lines) if n and line[0] != " ")]
+    own = [line for line in lines[len(everywhere) + 1 :] if line not in everywhere]
+    (target / "commands.txt").write_text("\n".join([lines[0], *everywhere, *own]) + "\n")
+
+
+def record_variables(options, target):
+    """Gives each variable the value `%`, and records what shows that the program has read it."""
+    lines, tried = {}, set()
+    with World(options) as world:
+        world.backup("col backup Article -o .", "archive.json")
+        for line in (target / "commands.txt").read_text().splitlines():
+            if not line.startswith(" "):
+                words = HARMLESS.get(line)
+            elif words:
+                name = "ELYSIACTL_" + re.split("[ ,]", line[4:])[0].upper().replace("-", "_")
+                tried.add(name)
+                if name not in lines:
+                    ended, _ = world.run(words, **{name: "%"})
+                    remove(world.root / "%")
+                    shown = [it for it in (name, "%") if it.encode() in ended.stdout + ended.stderr]
+                    if shown:
+                        lines[name] = f"{name}=% | {words} | {shown[0]}\n"
+    print("no visible effect:", *sorted(tried - set(lines)))
+    (target / "variables.txt").write_text("".join(lines.values()))
+
+
+def described(schema, path, is_required):
+    """The lines of `schema.txt` for a part of the JSON Schema."""
+    kinds = schema.get("type", [])
+    yield " ".join([path, "|".join(kinds if isinstance(kinds, list) else [kinds]) or "any"])
+    if is_required:
+        yield f"{path} required"
+    for value in schema.get("enum", []):
+        yield f"{path} = {value}"
+    if "items" in schema:
+        yield from described(schema["items"], path + "[]", False)
+    for name, member in schema.get("properties", {}).items():
+        yield from described(member, f"{path}.{name}", name in schema.get("required", []))
+
+
+def record_schema(options, target):
+    words = ["git", "show", f"{options.commit}:docs/json.schema.json"]
+    kinds = json.loads(subprocess.check_output(words, cwd=target))["$defs"]
+    lines = (line for kind, schema in kinds.items() for line in described(schema, kind, False))
+    common = re.compile(r"\w+\.(schema|type|time|job) ")
+    (target / "schema.txt").write_text("".join(f"{line}\n" for line in lines if not common.match(line)))
+
+
+def main():
+    parts = {
+        "archives": record_archives,
+        "jobs": record_jobs,
+        "output": record_output,
+        "commands": record_commands,
+        "variables": record_variables,
+        "schema": record_schema,
+    }
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("commit")
+    parser.add_argument("program", type=lambda text: Path(text).resolve(), help="the program of that commit")
+    parser.add_argument("sandbox", type=lambda text: Path(text).resolve(), help="the program that is the server")
+    parser.add_argument("parts", nargs="+", choices=parts)
+    options = parser.parse_args()
+    target = Path(__file__).with_name(options.commit)
+    target.mkdir(exist_ok=True)
+    for part in options.parts:
+        remove(target / part)
+        parts[part](options, target)
+
+
+if __name__ == "__main__":
+    main()
