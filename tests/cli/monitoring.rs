@@ -317,8 +317,8 @@ fn a_hook_that_hangs_is_killed_with_its_children() {
     }
 }
 
-/// A service that records the path of each request.
-fn service() -> (String, Arc<Mutex<Vec<String>>>) {
+/// A service that records the path of each request, and gives this answer.
+fn service(answer: &'static str) -> (String, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let paths: Arc<Mutex<Vec<String>>> = Arc::default();
@@ -330,7 +330,7 @@ fn service() -> (String, Arc<Mutex<Vec<String>>>) {
             while !head.ends_with("\r\n\r\n") && reader.read_line(&mut head).unwrap() > 0 {}
             let path = head.split(' ').nth(1).unwrap_or_default();
             seen.lock().unwrap().push(path.to_owned());
-            let reply = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+            let reply = format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{answer}");
             reader.get_mut().write_all(reply.as_bytes()).unwrap();
         }
     });
@@ -340,7 +340,7 @@ fn service() -> (String, Arc<Mutex<Vec<String>>>) {
 #[test]
 fn a_ping_tells_the_start_and_the_result() {
     let world = locked(3);
-    let (address, paths) = service();
+    let (address, paths) = service("OK");
     let url = format!("http://{address}/s3cret");
     run_with(&world, "col backup Article -o out", "--ping-url", &url).with(0);
     run_with(&world, "col backup Nothing -o out", "--ping-url", &url).with(10);
@@ -355,6 +355,17 @@ fn a_ping_tells_the_start_and_the_result() {
     assert_eq!(*paths.lock().unwrap(), expected);
     let refused = run_with(&world, "col backup Article", "--ping-url", "s3cret").with(2);
     assert!(!refused.stderr.contains("s3cret"), "{refused:#?}");
+}
+
+#[test]
+fn a_ping_that_the_service_ignores_is_a_warning() {
+    let world = locked(3);
+    for (answer, is_ignored) in [("OK (not found)", true), ("OK", false)] {
+        let url = format!("http://{}/s3cret", service(answer).0);
+        let ended = run_with(&world, "col backup Article -o out", "--ping-url", &url).with(0);
+        let is_reported = ended.stderr.contains("it ignored the ping");
+        assert_eq!(is_reported, is_ignored, "{ended:#?}");
+    }
 }
 
 #[test]

@@ -18,6 +18,10 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 const TRIES: usize = 3;
 /// The delay between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
+/// What healthchecks.io answers, with status 200, to a ping that it ignores.
+const IGNORED: [&str; 2] = ["OK (not found)", "OK (rate limited)"];
+/// No more bytes of an answer are needed.
+const LONGEST_ANSWER: usize = 64;
 
 /// A service that was told about the start of this run.
 pub(super) struct Ping {
@@ -113,10 +117,20 @@ async fn send(url: &Url) -> std::result::Result<(), String> {
     }
     let client = builder.build().map_err(|cause| reason(&cause))?;
     let reply = client.get(url.clone()).send().await;
-    let status = reply.map_err(|cause| reason(&cause))?.status();
-    match status.is_success() {
-        true => Ok(()),
-        false => Err(format!("it answered {status}")),
+    let mut reply = reply.map_err(|cause| reason(&cause))?;
+    if !reply.status().is_success() {
+        return Err(format!("it answered {}", reply.status()));
+    }
+    let mut start = Vec::new();
+    while start.len() < LONGEST_ANSWER
+        && let Some(bytes) = reply.chunk().await.map_err(|cause| reason(&cause))?
+    {
+        start.extend_from_slice(&bytes);
+    }
+    let mut ignored = IGNORED.iter();
+    match ignored.find(|answer| start.starts_with(answer.as_bytes())) {
+        Some(answer) => Err(format!("it ignored the ping and answered `{answer}`")),
+        None => Ok(()),
     }
 }
 
