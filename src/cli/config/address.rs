@@ -75,6 +75,11 @@ impl Address {
         }
     }
 
+    /// The address by which Weaviate Cloud knows the cluster; `None` for any other server.
+    pub(super) fn cloud_url(&self) -> Option<String> {
+        (self.is_tls && is_cloud(&self.host)).then(|| format!("https://{}", self.host))
+    }
+
     /// True if both are the same server, so that both may get the same keys.
     pub fn is_same_server(&self, other: &Address) -> bool {
         let key = |address: &Address| {

@@ -20,6 +20,8 @@ mod weaviate_cli;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use secrecy::SecretString;
+
 pub use key_scope::KeyScope;
 pub use request::{OfJob, Request};
 pub use resolve::{hooks, resolve};
@@ -30,6 +32,9 @@ use super::args::values::Timeouts;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{HeaderFrom, KeyFrom, Reached};
 use crate::weaviate::{self, Connection};
+
+/// The vectorizer Weaviate Embeddings needs this header, and the official clients send it.
+const CLUSTER_HEADER: &str = "X-Weaviate-Cluster-Url";
 use profile::Access;
 pub use profile::HookSettings;
 use secrets::{Credential, Header};
@@ -202,13 +207,20 @@ impl Settings {
             .headers
             .iter()
             .map(|header| Ok((header.value.name.clone(), header.value.read()?)));
+        let mut headers: Vec<(String, SecretString)> = headers.collect::<Result<_>>()?;
+        let is_cluster = |(name, _): &(String, _)| name.eq_ignore_ascii_case(CLUSTER_HEADER);
+        if let Some(url) = address::Address::parse(&self.url.value)?.cloud_url()
+            && !headers.iter().any(is_cluster)
+        {
+            headers.push((CLUSTER_HEADER.to_owned(), url.into()));
+        }
         let path = |path: &Option<Sourced<PathBuf>>| path.as_ref().map(|path| path.value.clone());
         Ok(Connection {
             url: self.url.value.clone(),
             grpc_url: Some(self.grpc_url.value.clone()),
             api_key: credential.map(Credential::read).transpose()?,
             key_file: credential.and_then(Credential::file).map(PathBuf::from),
-            headers: headers.collect::<Result<_>>()?,
+            headers,
             ca_cert: path(&self.ca_cert),
             client_cert: path(&self.client_cert),
             client_key: path(&self.client_key),

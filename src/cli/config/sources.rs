@@ -199,6 +199,8 @@ impl<'a> Sources<'a> {
     fn grpc_of_host_and_port(&self) -> Result<Option<Sourced<String>>> {
         let host = self.request.variable(&["WEAVIATE_GRPC_HOST"]);
         let port = self.request.variable(&["WEAVIATE_GRPC_PORT"]);
+        // Kubernetes sets this variable to `tcp://ADDRESS:PORT` for a Service named `weaviate-grpc`.
+        let port = port.filter(|port| !port.value.starts_with("tcp://"));
         let Some(origin) = host
             .as_ref()
             .or(port.as_ref())

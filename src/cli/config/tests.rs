@@ -141,6 +141,12 @@ fn the_grpc_address_has_its_own_precedence() {
             &[port][..],
             pair("http://p:9", "environment WEAVIATE_GRPC_PORT"),
         ),
+        // As Kubernetes sets it for a Service.
+        (
+            "--url http://p:1",
+            &[host, ("WEAVIATE_GRPC_PORT", "tcp://10.0.0.7:9")][..],
+            pair("http://g:50051", "environment WEAVIATE_GRPC_HOST"),
+        ),
         // The key of a profile is not sent to an address from the environment.
         (
             "-P p",
@@ -439,4 +445,27 @@ fn variables_for_another_server_are_reported_and_not_used() {
              `WEAVIATE_URL` and is not used with http://b:1 (flag --url)"
         ]
     );
+}
+
+#[test]
+fn only_weaviate_cloud_gets_the_header_with_its_address() {
+    let home = Home::new("", None);
+    for (flags, expected) in [
+        (
+            "--url https://abc.weaviate.cloud:443",
+            &["https://abc.weaviate.cloud"][..],
+        ),
+        (
+            "--url https://abc.weaviate.cloud --header x-weaviate-cluster-url=own",
+            &["own"],
+        ),
+        ("--url https://abc.weaviate.cloud.example.com", &[]),
+    ] {
+        let headers = home.read(flags, &[]).connect().unwrap().headers;
+        let values = headers.iter().map(|(name, value)| {
+            assert!(name.eq_ignore_ascii_case("X-Weaviate-Cluster-Url"));
+            value.expose_secret()
+        });
+        assert_eq!(values.collect::<Vec<_>>(), expected, "{flags}");
+    }
 }
