@@ -5,9 +5,13 @@ metadata:
 spec:
   schedule: "30 2 * * *"
   concurrencyPolicy: Forbid
+  # A start that was missed is made up for within three hours.
+  startingDeadlineSeconds: 10800
   jobTemplate:
     spec:
-      backoffLimit: 10
+      # 20 hours. Without a deadline, one pod that stays pending would block all later nights.
+      activeDeadlineSeconds: 72000
+      backoffLimit: 3
       # 4, 5, 137 and 143: interrupted, or the server was unreachable. The next pod continues. All other codes are final.
       podFailurePolicy:
         rules:
@@ -24,6 +28,8 @@ spec:
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
+          # A Service named weaviate-grpc would set WEAVIATE_GRPC_PORT.
+          enableServiceLinks: false
           # More than --grace, which is 20 seconds.
           terminationGracePeriodSeconds: 30
           securityContext:
@@ -36,7 +42,7 @@ spec:
           containers:
             - name: elysiactl
               image: elysiactl
-              args: ["col", "backup", "--all", "-z", "--resume", "--verify", "--keep-last", "7"]
+              args: ["col", "backup", "--all", "--format", "jsonl", "--activate-tenants", "--resume", "--verify", "--keep-last", "7"]
               env:
                 - name: WEAVIATE_URL
                   value: http://weaviate.default.svc:80
