@@ -108,6 +108,7 @@ pub fn render_fields(fields: &[(String, String)]) -> String {
         .max()
         .unwrap_or(0);
     let line = |(name, value): &(String, String)| {
+        let name = name.replace(|letter| !is_harmless(letter), " ");
         format!("{name:width$}  {}", clean(value))
             .trim_end()
             .to_owned()

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use serde_json::Value;
+
 use super::session::Session;
 use crate::archive::Archive;
 use crate::commands::lookup;
@@ -28,11 +30,30 @@ pub struct CollectionRow {
     pub vectors: String,
 }
 
+/// A collection in the list, with the figures that [`CollectionRow`] lacks.
+pub(crate) struct CollectionDetails {
+    pub row: CollectionRow,
+    /// The number of tenants whose objects are not counted; `None` for a collection without tenants.
+    pub inactive_tenants: Option<usize>,
+    pub replicas: usize,
+    /// Each tenant is a shard. `None` if the server does not tell.
+    pub shards: Option<u64>,
+}
+
 /// All collections of a server, sorted by name.
 pub async fn list_collections(
     session: &Session,
     connection: &Connection,
 ) -> Result<Vec<CollectionRow>> {
+    let all = list_details(session, connection).await?;
+    Ok(all.into_iter().map(|details| details.row).collect())
+}
+
+/// Like [`list_collections`], with more figures.
+pub(crate) async fn list_details(
+    session: &Session,
+    connection: &Connection,
+) -> Result<Vec<CollectionDetails>> {
     let client = Client::new(connection, Role::Source)?;
     lookup::version(session, &client).await?;
     let policy = session.context().policy;
@@ -41,7 +62,7 @@ pub async fn list_collections(
         .run("list collections", || client.collections())
         .await?
     {
-        rows.push(row(session, &client, &definition).await?);
+        rows.push(details(session, &client, &definition).await?);
         lookup::warn_of_slow_counts(session, &client);
     }
     Ok(rows)
@@ -80,7 +101,11 @@ pub fn add_referenced(names: &mut Vec<CollectionName>, all: &[Definition]) -> Re
     Ok(())
 }
 
-async fn row(session: &Session, client: &Client, definition: &Definition) -> Result<CollectionRow> {
+async fn details(
+    session: &Session,
+    client: &Client,
+    definition: &Definition,
+) -> Result<CollectionDetails> {
     let name = definition.name()?;
     let policy = session.context().policy;
     let vectors = definition.vectors()?;
@@ -90,33 +115,82 @@ async fn row(session: &Session, client: &Client, definition: &Definition) -> Res
         Vec::new()
     };
     words.extend(vectors.named);
-    let (count, tenants) = match definition.has_tenants()? {
-        false => (
-            policy
-                .run("count objects", || client.count(&name, &Tenant::NONE))
-                .await
-                .ok(),
-            None,
-        ),
-        true => {
-            let tenants = policy.run("list tenants", || client.tenants(&name)).await?;
-            let active: Vec<Tenant> = tenants
-                .iter()
-                .filter(|tenant| tenant.status == TenantStatus::Hot)
-                .map(|tenant| Tenant::named(&tenant.name))
-                .collect();
-            let count = policy
-                .run("count objects", || client.count_in(&name, &active))
-                .await?;
-            (Some(count), Some(tenants.len()))
-        }
+    let (count, tenants, inactive_tenants) = if definition.has_tenants()? {
+        let tenants = policy.run("list tenants", || client.tenants(&name)).await?;
+        let active: Vec<Tenant> = tenants
+            .iter()
+            .filter(|tenant| tenant.status == TenantStatus::Hot)
+            .map(|tenant| Tenant::named(&tenant.name))
+            .collect();
+        let count = policy
+            .run("count objects", || client.count_in(&name, &active))
+            .await?;
+        let inactive = tenants.len() - active.len();
+        (Some(count), Some(tenants.len()), Some(inactive))
+    } else {
+        let count = policy.run("count objects", || client.count(&name, &Tenant::NONE));
+        (count.await.ok(), None, None)
     };
-    Ok(CollectionRow {
-        name,
-        count,
-        tenants,
-        vectors: words.join(", "),
+    let shards = definition.value()?["shardingConfig"]["desiredCount"].as_u64();
+    Ok(CollectionDetails {
+        row: CollectionRow {
+            name,
+            count,
+            tenants,
+            vectors: words.join(", "),
+        },
+        inactive_tenants,
+        replicas: definition.replicas()?,
+        shards: tenants.map(|tenants| tenants as u64).or(shards),
     })
+}
+
+/// The main settings of a definition, for people.
+pub(crate) fn summarise(definition: &Definition) -> Result<Plan> {
+    let value = definition.value()?;
+    let mut plan = Plan::new(format!("collection `{}`", definition.name()?));
+    if let Some(description) = value["description"].as_str() {
+        plan.words("description", description);
+    }
+    plan.words("replication factor", definition.replicas()?);
+    if definition.has_tenants()? {
+        plan.words("shards", "one for each tenant");
+    } else if let Some(shards) = value["shardingConfig"]["desiredCount"].as_u64() {
+        plan.words("shards", shards);
+    }
+    if definition.vectors()?.has_legacy {
+        plan.words("vector", vector_words(&value));
+    }
+    for (name, vector) in value["vectorConfig"].as_object().into_iter().flatten() {
+        plan.words(format!("vector {name}"), vector_words(vector));
+    }
+    for property in value["properties"].as_array().into_iter().flatten() {
+        let types = property["dataType"].as_array().into_iter().flatten();
+        let types: Vec<&str> = types.filter_map(Value::as_str).collect();
+        let name = property["name"].as_str().unwrap_or_default();
+        plan.words(format!("property {name}"), types.join(", "));
+    }
+    Ok(plan)
+}
+
+/// "index hnsw, distance cosine, vectorizer none". A named vector has its vectorizer as the only key of an object.
+fn vector_words(settings: &Value) -> String {
+    let vectorizer = match &settings["vectorizer"] {
+        Value::Object(modules) => modules.keys().next().map(String::as_str),
+        other => other.as_str(),
+    };
+    let parts = [
+        ("index", settings["vectorIndexType"].as_str()),
+        (
+            "distance",
+            settings["vectorIndexConfig"]["distance"].as_str(),
+        ),
+        ("vectorizer", vectorizer),
+    ];
+    let known = parts
+        .iter()
+        .filter_map(|(name, value)| Some(format!("{name} {}", (*value)?)));
+    known.collect::<Vec<_>>().join(", ")
 }
 
 /// The definition of a collection.
@@ -140,12 +214,24 @@ pub async fn create_collection(
     if let Some(name) = &name {
         wanted = with_name(&wanted, name)?;
     }
+    create_defined(session, connection, wanted, Some(file)).await
+}
+
+/// Creates a collection with this definition. The plan names its `file`, if it has one.
+pub(crate) async fn create_defined(
+    session: &Session,
+    connection: &Connection,
+    wanted: Definition,
+    file: Option<&Path>,
+) -> Result<Definition> {
     let name = wanted.name()?;
     let client = Client::new(connection, Role::Target)?;
     let version = lookup::version(session, &client).await?;
     let mut plan = Plan::new(format!("create collection `{name}`"));
-    plan.server(client.address(), &version)
-        .field("from", file.display());
+    plan.server(client.address(), &version);
+    if let Some(file) = file {
+        plan.field("from", file.display());
+    }
     lookup::describe_definition(&mut plan, &wanted);
     session.show_plan(&plan);
     let policy = session.context().policy;

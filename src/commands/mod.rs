@@ -35,6 +35,7 @@ pub use backups::{
     prune, show_archive,
 };
 pub use clear::{ClearInactive, ClearMethod, ClearPlan, ClearRequest, clear, plan_clear};
+pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise};
 pub use collections::{
     CollectionRow, add_referenced, create_collection, definitions, definitions_in,
     list_collections, show_collection,

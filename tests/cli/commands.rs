@@ -5,7 +5,7 @@ use support::program::words::named;
 use support::program::{Moment, World, start};
 
 #[test]
-fn help_of_every_command_ends_with_an_example() {
+fn help_of_every_command_has_an_example_before_its_flags() {
     let world = World::with(0);
     for command in [
         "",
@@ -34,17 +34,8 @@ fn help_of_every_command_ends_with_an_example() {
         "demo",
     ] {
         let ended = world.run(&format!("{command} --help")).with(0);
-        let (_, example) = ended.stdout.rsplit_once("\n\n").unwrap();
-        let example: Vec<&str> = example.lines().collect();
-        assert_eq!(
-            (example.len(), example[0]),
-            (2, "Example:"),
-            "`{command}`: {ended:#?}"
-        );
-        assert!(
-            example[1].starts_with("  elysiactl "),
-            "`{command}`: {example:?}"
-        );
+        let (before, _) = ended.stdout.split_once("\n\nUsage:").unwrap();
+        assert!(before.contains(":\n  elysiactl "), "`{command}`: {before}");
         assert_eq!(ended.stderr, "");
     }
     for command in ["", "col", "jobs", "config"] {
@@ -119,6 +110,62 @@ fn collections_are_listed_shown_created_and_removed() {
     world.run("col clear Article,Tome --force").with(0);
     assert_eq!(world.store().count("Article"), 0);
     assert_eq!(world.store().collections(), ["Article", "Tenanted", "Tome"]);
+}
+
+#[test]
+fn a_collection_is_created_from_flags_and_shown_with_its_replicas_and_shards() {
+    let world = World::with(3);
+    world.run("col create").with(2);
+    world.run("col create schema.json --shards 2").with(2);
+    world.run("col create --name Trial --dry-run").with(0);
+    world
+        .run("col create --name book --replication 1 --shards 2 --vectorizer none")
+        .with(0);
+    // The variable is meant for restores.
+    let mut plain = world.command("col create --name Plain");
+    plain.env("ELYSIACTL_SHARDS", "5");
+    start(plain).wait().with(0);
+    assert_eq!(
+        world.run("col ls -v").with(0).stdout,
+        "collection  objects  tenants  vectors  replicas  shards\n\
+         Article           3  -        unnamed         1       1\n\
+         Book              0  -        unnamed         1       2\n\
+         Plain             0  -        unnamed         1       1\n"
+    );
+    assert_eq!(
+        world.run("col show Book").with(0).stderr,
+        "collection `Book`\n  replication factor  1\n  shards              2\n  \
+         vector              index hnsw, distance cosine, vectorizer none\n"
+    );
+    let summary = world.run("col show Article").with(0).stderr;
+    assert!(
+        summary.contains("\n  property title      text\n"),
+        "{summary}"
+    );
+    world.run("col backup Article --include-vectors").with(0);
+    world
+        .run("col backup Article --include-vectors --skip-vectors")
+        .with(2);
+}
+
+#[test]
+fn a_count_without_inactive_tenants_has_a_mark() {
+    use elysiactl::sandbox::Activity;
+    let world = World::with(0);
+    let mut definition = sample_definition("Tenanted");
+    definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    world.store().add_tenant("Tenanted", "a", Activity::Hot);
+    world.store().fill("Tenanted", 10, 4, 1);
+    world.store().add_tenant("Tenanted", "b", Activity::Cold);
+    let table = world.run("col ls Tenanted").with(0).stdout;
+    assert!(
+        table.ends_with("10+      2 (1 inactive)  unnamed\n"),
+        "{table}"
+    );
+    let line = &world.run("col ls Tenanted --json").with(0).json()[0];
+    let figures = ["objects", "tenants", "inactive_tenants", "shards"].map(|name| &line[name]);
+    assert_eq!(figures, [10, 2, 1, 2]);
 }
 
 #[test]

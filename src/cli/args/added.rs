@@ -4,6 +4,7 @@
 //! [`CommandLine::added`](super::CommandLine::added). A struct has no doc comment, because clap would use that as the
 //! description of the command.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use clap::{Args, Command, CommandFactory};
@@ -13,7 +14,31 @@ use super::{Cli, values};
 type Augment = fn(Command) -> Command;
 
 /// The group of commands, the command, and its flags.
-const GROUPS: &[(&str, &str, Augment)] = &[("jobs", "resume", JobsResumeFlags::augment_args)];
+const GROUPS: &[(&str, &str, Augment)] = &[
+    ("col", "backup", VectorFlags::augment_args),
+    ("col", "create", DefinitionFlags::augment_args),
+    ("jobs", "resume", JobsResumeFlags::augment_args),
+];
+
+#[derive(Args, Clone, Debug, Default)]
+struct VectorFlags {
+    /// Back up the vectors (the default)
+    #[arg(long, conflicts_with = "skip_vectors")]
+    include_vectors: bool,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct DefinitionFlags {
+    /// Without FILE: number of replicas of each shard [default: as the server decides]
+    #[arg(long, visible_alias = "replication", value_name = "N", value_parser = values::at_least_one, conflicts_with = "file")]
+    pub replication_factor: Option<NonZeroU32>,
+    /// Without FILE: number of shards [default: as the server decides]
+    #[arg(long, value_name = "N", value_parser = values::at_least_one, conflicts_with = "file")]
+    pub shards: Option<NonZeroU32>,
+    /// Without FILE: the module that computes vectors, such as text2vec-openai [default: none]
+    #[arg(long, value_name = "MODULE", conflicts_with = "file")]
+    pub vectorizer: Option<String>,
+}
 
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct JobsResumeFlags {

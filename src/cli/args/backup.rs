@@ -45,7 +45,9 @@ const LARGEST_PART: u64 = 256_000_000;
 /// An archive gets its name only when it is complete. If the run is interrupted, the same command with --resume continues
 /// from the last checkpoint. The path of each finished archive is printed on standard output.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Example:\n  elysiactl col backup Article -o ./backups -z --resume")]
+#[command(after_help = "Examples:\n  \
+    elysiactl col backup Article -o ./backups --resume\n  \
+    elysiactl col backup --all --format jsonl --activate-tenants --resume --verify --keep-last 7")]
 pub struct BackupArgs {
     /// Collections: names, a comma list, a glob, or @FILE
     #[arg(value_name = "NAME", required_unless_present = "all")]

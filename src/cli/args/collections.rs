@@ -17,20 +17,22 @@ use crate::storage::Destination;
 /// Commands for collections.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ColCommand {
-    /// List collections with their counts, tenants and vectors
+    /// List collections with their counts, tenants and vectors; -v adds replicas and shards
     #[command(
         alias = "list",
         after_help = "Example:\n  elysiactl col ls --url http://localhost:8080"
     )]
     Ls(LsArgs),
-    /// Print the definition of collections
+    /// Print the definition of collections as JSON, and a summary on standard error
     #[command(
         aliases = ["get", "describe"],
         after_help = "Example:\n  elysiactl col show Article"
     )]
     Show(ShowArgs),
-    /// Create an empty collection from a schema file or an archive
-    #[command(after_help = "Example:\n  elysiactl col create ./schema.json")]
+    /// Create an empty collection from a schema file, an archive, or flags alone
+    #[command(after_help = "Examples:\n  \
+        elysiactl col create ./schema.json\n  \
+        elysiactl col create --name Article --replication-factor 3 --shards 2")]
     Create(CreateArgs),
     /// Delete collections and everything in them, after confirmation
     #[command(
@@ -72,12 +74,18 @@ pub struct ShowArgs {
 #[derive(Args, Clone, Debug)]
 pub struct CreateArgs {
     /// A schema file or an archive; with --from also the id of an archive, `latest` or `latest:COLLECTION`
-    #[arg(value_name = "FILE")]
+    // Empty without a file.
+    #[arg(
+        value_name = "FILE",
+        required_unless_present = "name",
+        default_value = "",
+        hide_default_value = true
+    )]
     pub file: String,
     /// Find the archive in this folder, or at an address such as s3://BUCKET/FOLDER
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
-    /// Name of the new collection [default: as in the file]
+    /// Name of the new collection; needed without FILE [default: as in the file]
     #[arg(long, value_name = "NEW")]
     pub name: Option<String>,
     /// Print the plan and change nothing
@@ -210,6 +218,7 @@ impl ColCommand {
                 args.backup_folder().map(|_| ())
             }
             ColCommand::Copy(args) => args.expand(),
+            ColCommand::Create(args) if args.file.is_empty() => Ok(()),
             ColCommand::Create(args) => args.source().map(|_| ()),
             ColCommand::Verify(args) => args.expand(),
             ColCommand::Ls(args) => {

@@ -15,7 +15,7 @@ use crate::cli::listeners::LogFormat;
 use crate::cli::output::ColorChoice;
 use crate::cli::screen::Settings;
 
-/// The global options in the help of every command.
+/// The global options in `--help` of every command. `-h` has the first three.
 const SHOWN: [&str; 7] = [
     "url",
     "api_key_file",
@@ -34,12 +34,12 @@ pub(super) fn shorten(command: Command) -> Command {
         .get_arguments()
         .filter(|arg| arg.is_global_set())
         .map(|arg| {
-            let is_shown = SHOWN.contains(&arg.get_id().as_str());
+            let id = arg.get_id().as_str();
             // Unlike `hide`, this keeps them in completions and manual pages.
             arg.clone()
                 .help_heading(HEADING)
-                .hide_short_help(!is_shown)
-                .hide_long_help(!is_shown)
+                .hide_short_help(!SHOWN[..3].contains(&id))
+                .hide_long_help(!SHOWN.contains(&id))
         })
         .collect();
     command.mut_subcommands(|below| below.args(&globals))

@@ -11,6 +11,7 @@ pub mod ends;
 pub mod env_file;
 mod environment;
 pub mod globals;
+mod help;
 pub mod job;
 pub mod pages;
 pub mod restore;
@@ -56,8 +57,8 @@ const VERSION: &str = concat!(
     version,
     long_version = VERSION,
     max_term_width = 100,
-    after_help = "Each flag may also be set in the environment as ELYSIACTL_<FLAG>, such as ELYSIACTL_WORKERS=4.\n\n\
-                  Example:\n  elysiactl col backup Article -o ./backups --resume"
+    after_help = "Example:\n  elysiactl col backup Article -o ./backups --resume\n\n\
+                  Most flags may also be set in the environment as ELYSIACTL_<FLAG>, such as ELYSIACTL_WORKERS=4."
 )]
 pub struct Cli {
     /// The command.
@@ -74,7 +75,7 @@ pub struct Cli {
 /// What to do.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Back up, restore, clear, compare and list collections
+    /// Back up, restore, copy, clear, compare and list collections
     #[command(subcommand, aliases = ["collection", "collections"], after_help = "Example:\n  elysiactl col ls")]
     Col(ColCommand),
     /// List, check and delete archives
@@ -159,7 +160,7 @@ pub enum Refusal {
 
 /// The complete command.
 pub fn command() -> clap::Command {
-    globals::shorten(added::augment(Cli::command()))
+    help::arrange(globals::shorten(added::augment(Cli::command())))
 }
 
 /// Parses the words (the name of the program first) and adds flags from the environment.

@@ -78,8 +78,9 @@ const NOT_WITH_RETRIES: [&str; 28] = [
 /// Each archive is checked before anything is written. Objects that the server rejects are listed in rejects.jsonl with
 /// the reason, and the exit code is 3.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Example:\n  \
-    elysiactl col restore ./backups/Article_full_20260201_103000.json.gz --name ArticleCopy --resume")]
+#[command(after_help = "Examples:\n  \
+    elysiactl col restore --from ./backups --latest Article --verify --resume\n  \
+    elysiactl col restore ./backups/Article_full_20260201_103000.json --name ArticleCopy")]
 pub struct RestoreArgs {
     /// Archives: paths, a glob, or @FILE; with --from also ids, `latest` or `latest:COLLECTION`; `-` is standard input
     #[arg(value_name = "FILE", required_unless_present_any = ["latest", "retry_rejects"])]

@@ -51,19 +51,19 @@ fn the_command_is_well_formed() {
 }
 
 #[test]
-fn every_help_ends_with_an_example() {
+fn every_help_has_valid_examples_before_its_flags() {
     fn check(command: &mut clap::Command, path: &str) {
         let path = format!("{path} {}", command.get_name());
         let help = command.render_long_help().to_string();
-        let last = help.trim_end().rsplit("\n\n").next().unwrap();
-        let mut lines = last.lines();
-        assert!(
-            matches!(lines.next(), Some("Example:" | "Examples:")),
-            "{path}"
-        );
-        let example = lines.next().unwrap().trim();
-        assert!(example.starts_with("elysiactl "), "{path}: {example}");
-        assert!(typed_example(example).is_ok(), "{path}: {example}");
+        let (before, _) = help.split_once("\n\nUsage:").unwrap();
+        let mut paragraphs = before.split("\n\n");
+        let examples = paragraphs.find(|text| text.starts_with("Example"));
+        let examples: Vec<&str> = examples.expect(&path).lines().skip(1).collect();
+        assert!(!examples.is_empty(), "{path}");
+        for example in examples.into_iter().map(str::trim) {
+            assert!(example.starts_with("elysiactl "), "{path}: {example}");
+            assert!(typed_example(example).is_ok(), "{path}: {example}");
+        }
         // clap's own `help` has no example.
         let below = command.get_subcommands_mut();
         for below in below.filter(|below| below.get_name() != "help") {

@@ -109,8 +109,8 @@ fn every_flag_is_used_by_the_program() {
                 continue;
             };
             count += 1;
-            // The first two request what the run does by default; the last one is used before the flags are parsed.
-            if ["include-data", "keep-schema", "env-file"].contains(&long) {
+            // The last one is used before the flags are parsed; the others request what the run does by default.
+            if ["include-data", "include-vectors", "keep-schema", "env-file"].contains(&long) {
                 continue;
             }
             let id = arg.get_id().as_str();

@@ -21,9 +21,10 @@ pub enum JobsCommand {
     )]
     Show(JobArgs),
     /// Follow a running job: progress, speed, workers, retries, memory and the last error
-    #[command(
-        after_help = "The command ends when the job ends, and shows the exit code of the job. Its own exit code is then 0,\nwhatever the result of the job.\n\nExample:\n  elysiactl jobs watch"
-    )]
+    ///
+    /// The command ends when the job ends, and shows the exit code of the job. Its own exit code is then 0, whatever the
+    /// result of the job.
+    #[command(after_help = "Example:\n  elysiactl jobs watch")]
     Watch(JobsWatchArgs),
     /// Continue an unfinished job
     #[command(after_help = "Example:\n  elysiactl jobs resume 7f3c9a1b --workers 4")]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use serde_json::{Value, json};
 
+use super::super::args::added::DefinitionFlags;
 use super::super::args::backup::{BackupArgs, Compression, Format as FormatArg};
 use super::super::args::collections::{
     ClearArgs, ClearMethod as MethodArg, ColCommand, CreateArgs, LsArgs, RmArgs, ShowArgs,
@@ -18,15 +19,17 @@ use super::ends::{copy, diff, verify};
 use super::several::{Choice, Several, choose, complete_archive, is_meant};
 use super::{Done, Run, pipes, restore};
 use crate::archive::Format;
+use crate::cli::render::render_plan;
 use crate::cli::screen::Slot;
 use crate::commands::{
     self, BackupRequest, BlockedUntil, ClearInactive, ClearMethod, ClearRequest, Inactive, Labels,
     Outcome, Session, Subset, Unfinished,
 };
+use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::format::Codec;
-use crate::model::CollectionName;
+use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
 
 pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
@@ -236,11 +239,56 @@ fn unprotected(name: &str, protect: &[String]) -> Result<CollectionName> {
     Ok(name)
 }
 
+/// The columns of `col ls -v`, and the members of `col ls --json`.
+const COLUMNS: [&str; 6] = [
+    "collection",
+    "objects",
+    "tenants",
+    "vectors",
+    "replicas",
+    "shards",
+];
+const JSON_MEMBERS: [&str; 7] = [
+    "collection",
+    "objects",
+    "tenants",
+    "vectors",
+    "replication_factor",
+    "shards",
+    "inactive_tenants",
+];
+
+/// The values for [`JSON_MEMBERS`]. For people, a count that lacks inactive tenants has a mark.
+fn cells(details: &commands::CollectionDetails, is_json: bool) -> [Value; 7] {
+    let row = &details.row;
+    let (objects, tenants) = match (row.count, row.tenants, details.inactive_tenants) {
+        (Some(count), Some(tenants), Some(inactive @ 1..)) if !is_json => (
+            format!("{}+", grouped(count)).into(),
+            format!(
+                "{} ({} inactive)",
+                grouped(tenants as u64),
+                grouped(inactive as u64)
+            )
+            .into(),
+        ),
+        _ => (row.count.into(), row.tenants.into()),
+    };
+    [
+        row.name.as_str().into(),
+        objects,
+        tenants,
+        row.vectors.as_str().into(),
+        details.replicas.into(),
+        details.shards.into(),
+        details.inactive_tenants.into(),
+    ]
+}
+
 async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
     let connection = run.connect(Purpose::Read)?.connection;
     let session = run.looking_session()?;
-    let rows = commands::list_collections(&session, &connection).await?;
-    let names: Vec<CollectionName> = rows.iter().map(|row| row.name.clone()).collect();
+    let rows = commands::list_details(&session, &connection).await?;
+    let names: Vec<CollectionName> = rows.iter().map(|it| it.row.name.clone()).collect();
     let is_wanted = |name: &str| {
         args.names.is_empty() || args.names.iter().any(|pattern| is_meant(pattern, name))
     };
@@ -248,23 +296,20 @@ async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
         let is_there = |name: &CollectionName| is_meant(pattern, name.as_str());
         !names.iter().any(is_there)
     });
+    let output = &run.invocation.cli.output;
+    let columns = match (output.json, output.verbose) {
+        (true, _) => &JSON_MEMBERS[..],
+        (false, 0) => &COLUMNS[..4],
+        (false, _) => &COLUMNS[..],
+    };
     let rows: Vec<Vec<Value>> = rows
-        .into_iter()
-        .filter(|row| is_wanted(row.name.as_str()))
-        .map(|row| {
-            let name = row.name.to_string();
-            vec![
-                name.into(),
-                row.count.into(),
-                row.tenants.into(),
-                row.vectors.into(),
-            ]
-        })
+        .iter()
+        .filter(|it| is_wanted(it.row.name.as_str()))
+        .map(|it| cells(it, output.json)[..columns.len()].to_vec())
         .collect();
     // A table with only a heading would look like a result.
     if !rows.is_empty() || missing.is_none() {
-        let heading = ["collection", "objects", "tenants", "vectors"];
-        run.print_rows("collection", &heading, rows)?;
+        run.print_rows("collection", columns, rows)?;
     }
     match missing {
         None => Ok(Done::default()),
@@ -282,14 +327,34 @@ async fn show(run: &Run, args: &ShowArgs) -> Result<Done> {
     for name in &args.names {
         let name = CollectionName::parse(name)?;
         let definition = commands::show_collection(&session, &connection, &name).await?;
+        let summary = commands::summarise(&definition)?;
         let definition = definition.value()?;
         run.screen.data_of(
             "definition",
             || format!("{definition:#}"),
             json!({"collection": definition["class"], "definition": definition}),
         )?;
+        // Standard output stays a file for `col create`. The summary comes last, where a terminal still shows it.
+        let output = &run.invocation.cli.output;
+        if !output.json && !output.quiet {
+            let stderr = run.screen.stderr();
+            stderr.line(&render_plan(&summary, stderr.paint()));
+        }
     }
     Ok(Done::default())
+}
+
+/// A definition without properties.
+fn definition_of(name: &CollectionName, args: &DefinitionFlags) -> Result<Definition> {
+    let mut definition =
+        json!({"class": name.as_str(), "vectorizer": args.vectorizer.as_deref().unwrap_or("none")});
+    if let Some(factor) = args.replication_factor {
+        definition["replicationConfig"] = json!({"factor": factor});
+    }
+    if let Some(shards) = args.shards {
+        definition["shardingConfig"] = json!({"desiredCount": shards});
+    }
+    Definition::parse(definition.to_string())
 }
 
 async fn create(run: &Run, args: &CreateArgs) -> Result<Done> {
@@ -300,6 +365,11 @@ async fn create(run: &Run, args: &CreateArgs) -> Result<Done> {
         .as_deref()
         .map(CollectionName::parse)
         .transpose()?;
+    if let Some(name) = name.as_ref().filter(|_| args.file.is_empty()) {
+        let wanted = definition_of(name, &run.line.added()?)?;
+        commands::create_defined(&session, &connection, wanted, None).await?;
+        return Ok(Done::default());
+    }
     let source = args.source()?;
     let word = source.path().display().to_string();
     let found = run.find_archives(&[word], args.from.as_deref()).await?;
