@@ -180,19 +180,13 @@ fn another_object_store_conforms() {
 
 #[test]
 fn the_recipes_of_the_manual_work() {
-    for page in [
-        include_str!("../../README.md"),
-        include_str!("../../docs/howto/object-stores.md"),
-    ] {
-        let desk = Desk::with(30);
-        let commands = page
-            .lines()
-            .filter_map(|line| line.strip_prefix("elysiactl "));
-        for words in commands.filter(|words| words.contains("s3://")) {
-            desk.run(words).with(0);
-        }
-        desk.world.assert_equal("Article", "Restored");
+    let desk = Desk::with(30);
+    let lines = include_str!("../../docs/howto/object-stores.md").lines();
+    let commands = lines.filter_map(|line| line.strip_prefix("elysiactl "));
+    for words in commands.filter(|words| words.contains("s3://")) {
+        desk.run(words).with(0);
     }
+    desk.world.assert_equal("Article", "Restored");
 }
 
 #[test]

@@ -139,7 +139,7 @@ fn property_column(name: &str) -> String {
 const PAGE_BYTES: usize = 128 << 10;
 
 /// The storage settings of the columns. Vectors are not compressed: they hardly get smaller, and compressing them
-/// takes a third of the time of a part. See the measurements in `docs/reference/archive-format.md`.
+/// takes a third of the time of a part.
 fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
     let leaves = ArrowSchemaConverter::new()
         .convert(schema)
