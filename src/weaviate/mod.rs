@@ -13,6 +13,7 @@ mod grpc;
 mod http;
 mod read;
 mod references;
+mod replicas;
 #[cfg(test)]
 mod retries;
 mod wire;
@@ -40,6 +41,8 @@ pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,
     without_references,
 };
+#[allow(unused_imports)]
+pub(crate) use replicas::options::{Consistency, Replicas};
 pub use write::reasons::{Reason, reason_of};
 pub use write::request::Requirements;
 pub use write::sink::CollectionSink;

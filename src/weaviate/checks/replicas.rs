@@ -37,13 +37,13 @@ impl Shard {
 impl Client {
     /// A description of the missing replicas, if they were detected and are allowed.
     pub fn degraded(&self) -> Option<&str> {
-        self.replicas.lacking.get().map(String::as_str)
+        self.missing.lacking.get().map(String::as_str)
     }
 
     /// Like [`Client::degraded`], but returns it only once.
     pub fn news_of_replicas(&self) -> Option<&str> {
         let news = self.degraded()?;
-        let is_reported = self.replicas.is_reported.swap(true, Ordering::Relaxed);
+        let is_reported = self.missing.is_reported.swap(true, Ordering::Relaxed);
         (!is_reported).then_some(news)
     }
 
@@ -97,7 +97,7 @@ impl Client {
 
     fn lacks(&self, what: String) -> Result<()> {
         if self.allows_degraded() {
-            self.replicas.lacking.get_or_init(|| what);
+            self.missing.lacking.get_or_init(|| what);
             return Ok(());
         }
         Err(Error::transient(what)

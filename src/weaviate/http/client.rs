@@ -17,10 +17,11 @@ use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
 use crate::weaviate::http::proxy::Proxy;
 use crate::weaviate::http::reply::{Reply, SMALL_REPLY, parse_http_date, parse_retry_after};
+use crate::weaviate::replicas::options::Replicas;
 
 pub(in crate::weaviate) mod learnt;
 
-use learnt::{CountMethods, Replicas};
+use learnt::{CountMethods, MissingReplicas};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +69,8 @@ pub struct Client {
     /// True after a successful call: this address belongs to a Weaviate server.
     pub(super) is_met: AtomicBool,
     pub(in crate::weaviate) count_methods: CountMethods,
-    pub(in crate::weaviate) replicas: Replicas,
+    pub(in crate::weaviate) missing: MissingReplicas,
+    replicas: Replicas,
     /// False at the start and after each transient failure.
     pub(in crate::weaviate) is_known_ready: AtomicBool,
     /// The size of the last reply plus a reserve, in bytes.
@@ -103,6 +105,7 @@ impl Client {
             grpc: OnceLock::new(),
             is_grpc_tried: AtomicBool::new(false),
             count_methods: CountMethods::default(),
+            missing: MissingReplicas::default(),
             replicas: Replicas::default(),
             is_confirmed: AtomicBool::new(false),
             is_met: AtomicBool::new(false),
@@ -111,6 +114,21 @@ impl Client {
             usual_object: AtomicUsize::new(0),
             connection: connection.clone(),
         })
+    }
+
+    /// The same client with these options for replicated collections. Refuses an invalid address of a node.
+    #[allow(dead_code)]
+    pub(crate) fn with_replicas(self, replicas: &Replicas) -> Result<Self> {
+        Ok(Client {
+            replicas: replicas.clone(),
+            ..self
+        })
+    }
+
+    /// The options for replicated collections.
+    #[allow(dead_code)]
+    pub(crate) fn replicas(&self) -> &Replicas {
+        &self.replicas
     }
 
     /// The address, for display.

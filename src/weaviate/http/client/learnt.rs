@@ -27,7 +27,7 @@ impl CountMethods {
 
 /// Whether replicas were missing and this was allowed, and whether it was reported.
 #[derive(Default)]
-pub(in crate::weaviate) struct Replicas {
+pub(in crate::weaviate) struct MissingReplicas {
     pub lacking: OnceLock<String>,
     pub is_reported: AtomicBool,
 }

@@ -1,0 +1,3 @@
+//! Reads and writes collections that have more than one replica.
+
+pub(super) mod options;
