@@ -11,15 +11,9 @@ use crate::event::Plan;
 use crate::model::{CollectionName, Definition, PropertyType, Tenant, closest, selected_by};
 use crate::storage;
 use crate::weaviate::{
-    Client, Collection, Incarnation, Meta, Role, Transport, referring, version_numbers,
+    Capability, Client, Collection, Incarnation, Meta, NEWEST_TESTED, Role, Transport, referring,
+    version_numbers,
 };
-
-/// The oldest server version that is written, and read over gRPC.
-const OLDEST: (u32, u32) = (1, 27);
-/// The oldest server version that is read: the first one that lists objects in the order of their ids.
-const OLDEST_SOURCE: (u32, u32) = (1, 18);
-/// The newest tested server version.
-const NEWEST: (u32, u32) = (1, 40);
 
 /// The time limit for a try that starts just before the time is up.
 const LAST_TRY: Duration = Duration::from_millis(500);
@@ -89,7 +83,7 @@ pub(super) async fn version_and_grpc(session: &Session, client: &Client) -> Resu
     let policy = session.first_contact();
     let meta = contact(session, client).await?;
     check_version(session, client, &meta)?;
-    if meta.version_numbers() < Some(OLDEST) {
+    if !Capability::CurrentApi.is_in(meta.version_numbers()) {
         return without_grpc(client, &meta).map(|()| meta.version);
     }
     let limit = meta.grpc_max_message_size;
@@ -121,14 +115,13 @@ fn without_grpc(client: &Client, meta: &Meta) -> Result<()> {
 
 /// Refuses to change anything on a server that is too old for it.
 pub(super) fn check_writable(client: &Client, version: &str) -> Result<()> {
-    if version_numbers(version).is_none_or(|version| version >= OLDEST) {
+    if version_numbers(version).is_none_or(|version| Capability::CurrentApi.is_in(version)) {
         return Ok(());
     }
     let what = format!(
-        "{} runs Weaviate {version}, which is only read; the oldest version that can be changed is {}.{}",
+        "{} runs Weaviate {version}, which is only read; the oldest version that can be changed is {}",
         client.address(),
-        OLDEST.0,
-        OLDEST.1
+        Capability::CurrentApi.first_release()
     );
     Err(Error::new(Kind::Incompatible, what)
         .with_kept("nothing was changed")
@@ -179,27 +172,28 @@ fn fall_back_to_rest(session: &Session, client: &Client, error: Error) -> Result
 
 fn check_version(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
     match meta.version_numbers() {
-        Some(version) if version < OLDEST_SOURCE => Err(Error::new(
+        Some(version) if !Capability::Cursor.is_in(version) => Err(Error::new(
             Kind::Incompatible,
             format!(
-                "{} runs Weaviate {}; the oldest supported version is {}.{}",
+                "{} runs Weaviate {}; the oldest supported version is {}",
                 client.address(),
                 meta.version,
-                OLDEST_SOURCE.0,
-                OLDEST_SOURCE.1
+                Capability::Cursor.first_release()
             ),
         )
         .with_hint("upgrade the server")),
-        Some(version) if version < OLDEST && client.role() == Role::Target => {
+        Some(version)
+            if !Capability::CurrentApi.is_in(version) && client.role() == Role::Target =>
+        {
             check_writable(client, &meta.version)
         }
-        Some(version) if version > NEWEST => {
+        Some(version) if version > NEWEST_TESTED => {
             session.warn(&format!(
                 "{} runs Weaviate {}; the newest tested version is {}.{}",
                 client.address(),
                 meta.version,
-                NEWEST.0,
-                NEWEST.1
+                NEWEST_TESTED.0,
+                NEWEST_TESTED.1
             ));
             Ok(())
         }
@@ -248,9 +242,10 @@ pub(super) async fn look_for(
         .await?
     {
         Collection::Found(definition) => Ok(Found {
-            definition: match version_numbers(&version) < Some(OLDEST) {
-                true => definition.translated()?.0,
-                false => definition,
+            definition: if Capability::CurrentApi.is_in(version_numbers(&version)) {
+                definition
+            } else {
+                definition.translated()?.0
             },
             version,
             is_there: true,

@@ -20,6 +20,7 @@ mod wire;
 mod write;
 
 pub use api::calls::{Collection, Meta, TenantState, TenantStatus};
+pub(crate) use api::capabilities::{Capability, NEWEST_TESTED};
 pub use api::features::{Fitted, Loss, fit_to, version_numbers};
 pub use api::incarnation::{Incarnation, Recognise};
 pub use api::properties::PropertyRules;

@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::event::Event;
 use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::CollectionName;
-use crate::weaviate::{Client, ShardState, ShardStatus};
+use crate::weaviate::{Capability, Client, ShardState, ShardStatus};
 
 /// In the job's state: how long to wait before writes are allowed again, in milliseconds.
 const PENDING: Note<u64> = Note::named("pending drain");
@@ -21,7 +21,7 @@ const DOUBT: Note<String> = Note::named("doubt about drain");
 /// How long a server may still work on a write that it has received. `may_wait` is true if the write can wait for another
 /// node or for a vectorizer.
 pub(in crate::commands) fn default_time(may_wait: bool, version: Option<(u32, u32)>) -> Duration {
-    match (may_wait, version >= Some((1, 40))) {
+    match (may_wait, Capability::ShortWriteRetries.is_in(version)) {
         (false, _) => Duration::from_millis(500),
         // A node of 1.40 gives up after about 11 seconds, and one of 1.32 after a minute.
         (true, true) => Duration::from_secs(15),

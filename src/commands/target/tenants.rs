@@ -10,16 +10,13 @@ use crate::error::{Error, Result};
 use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{
-    Collection, Incarnation, TenantState, TenantStatus, automation, version_numbers,
+    Capability, Collection, Incarnation, TenantState, TenantStatus, automation, version_numbers,
     with_automation,
 };
 
-/// The first server version with aliases.
-const ALIASES_SINCE: (u32, u32) = (1, 32);
-
 /// True if servers of this version have aliases.
 pub(in crate::commands) fn has_aliases(version: &str) -> bool {
-    version_numbers(version).is_some_and(|version| version >= ALIASES_SINCE)
+    Capability::Aliases.is_in(version_numbers(version))
 }
 
 /// Aliases that were not created.
@@ -117,7 +114,7 @@ impl Target<'_> {
         self.deactivate(made, tenants).await?;
         obligations::settle(self.session, &self.folder, &self.client, &self.name).await?;
         let mut left = Aliases::default();
-        if server < ALIASES_SINCE {
+        if !Capability::Aliases.is_in(server) {
             left.unknown = aliases.to_vec();
             return Ok(left);
         }

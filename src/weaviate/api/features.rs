@@ -1,17 +1,14 @@
 //! The settings that depend on the server's version. They are used when a definition is created on an older server.
 //!
 //! If the target does not know a setting, it is removed from the definition, provided that it has no effect (its
-//! default, or an internal detail of the server). Otherwise it is reported before anything is written. The table
-//! comes from tests on 1.27, 1.32 and 1.40 and from the source code of the releases. Settings that are missing in the
-//! table are found when the created definition is read back.
+//! default, or an internal detail of the server). Otherwise it is reported before anything is written. Settings that
+//! are missing in the list are found when the created definition is read back.
 
 use serde_json::Value;
 
 use crate::error::Result;
 use crate::model::Definition;
-
-/// Major and minor version.
-type Version = (u32, u32);
+use crate::weaviate::api::capabilities::Capability;
 
 /// What is lost if the server does not know a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +32,7 @@ enum Place {
 
 /// A setting that only newer servers know.
 struct Feature {
-    since: Version,
+    needs: Capability,
     place: Place,
     pointer: &'static str,
     what: &'static str,
@@ -46,7 +43,7 @@ struct Feature {
 
 const FEATURES: [Feature; 14] = [
     Feature {
-        since: (1, 30),
+        needs: Capability::BlockMaxWand,
         place: Place::Class,
         pointer: "/invertedIndexConfig/usingBlockMaxWAND",
         what: "the layout of the keyword index",
@@ -54,7 +51,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 29),
+        needs: Capability::MultiVectors,
         place: Place::Index,
         pointer: "/multivector",
         what: "multi-vectors",
@@ -62,7 +59,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Data,
     },
     Feature {
-        since: (1, 31),
+        needs: Capability::Muvera,
         place: Place::Index,
         pointer: "/multivector/muvera",
         what: "MUVERA encoding",
@@ -70,7 +67,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 32),
+        needs: Capability::RotationalQuantization,
         place: Place::Index,
         pointer: "/rq",
         what: "rotational quantization",
@@ -78,7 +75,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 33),
+        needs: Capability::OneBitRotationalQuantization,
         place: Place::Index,
         pointer: "/rq",
         what: "rotational quantization of 1 bit",
@@ -86,7 +83,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 39),
+        needs: Capability::FourBitRotationalQuantization,
         place: Place::Index,
         pointer: "/rq",
         what: "rotational quantization of 4 bits",
@@ -94,16 +91,15 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 34),
+        needs: Capability::FlatRotationalQuantization,
         place: Place::Flat,
         pointer: "/rq",
         what: "rotational quantization of a flat index",
         means: Some(is_enabled),
         loss: Loss::Setting,
     },
-    // Added within version 1.32.
     Feature {
-        since: (1, 33),
+        needs: Capability::SkipDefaultQuantization,
         place: Place::Index,
         pointer: "/skipDefaultQuantization",
         what: "turning off the default quantization",
@@ -111,7 +107,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 35),
+        needs: Capability::FlatSkipDefaultQuantization,
         place: Place::Flat,
         pointer: "/skipDefaultQuantization",
         what: "turning off the default quantization",
@@ -119,7 +115,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 36),
+        needs: Capability::TokenizerDictionary,
         place: Place::Class,
         pointer: "/invertedIndexConfig/tokenizerUserDict",
         what: "a dictionary of the tokenizer",
@@ -127,7 +123,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 37),
+        needs: Capability::StopwordPresets,
         place: Place::Class,
         pointer: "/invertedIndexConfig/stopwordPresets",
         what: "stopword presets of its own",
@@ -135,7 +131,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 37),
+        needs: Capability::TextAnalyzer,
         place: Place::Property,
         pointer: "/textAnalyzer",
         what: "a text analyzer",
@@ -143,7 +139,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 35),
+        needs: Capability::TimeToLive,
         place: Place::Class,
         pointer: "/objectTtlConfig",
         what: "a time to live",
@@ -151,7 +147,7 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
     Feature {
-        since: (1, 36),
+        needs: Capability::UniqueReferences,
         place: Place::Property,
         pointer: "/disableDuplicatedReferences",
         what: "dropping of duplicated references",
@@ -159,9 +155,6 @@ const FEATURES: [Feature; 14] = [
         loss: Loss::Setting,
     },
 ];
-
-/// Named vectors together with an unnamed vector.
-const BOTH_VECTORS: Version = (1, 30);
 
 fn is_enabled(value: &Value) -> bool {
     value.get("enabled") == Some(&Value::Bool(true))
@@ -203,14 +196,17 @@ pub fn fit_to(definition: &Definition, version: (u32, u32)) -> Result<Fitted> {
     let mut value = definition.value()?;
     let mut lacks = Vec::new();
     let mut has_changed = false;
-    for feature in FEATURES.iter().filter(|feature| version < feature.since) {
+    for feature in FEATURES
+        .iter()
+        .filter(|feature| !feature.needs.is_in(version))
+    {
         for (owner, settings) in places(&mut value, feature.place) {
             has_changed |= feature.fit(&owner, settings, &mut lacks);
         }
     }
-    if version < BOTH_VECTORS && has_both_vectors(&value) {
+    if !Capability::MixedVectors.is_in(version) && has_both_vectors(&value) {
         let what = "named vectors beside the one without a name";
-        lacks.push((Loss::Data, sentence(what, "", BOTH_VECTORS)));
+        lacks.push((Loss::Data, sentence(what, "", Capability::MixedVectors)));
     }
     let definition = match has_changed {
         true => Definition::parse(value.to_string())?,
@@ -226,7 +222,7 @@ impl Feature {
             return false;
         };
         if self.means.is_some_and(|means| means(value)) {
-            lacks.push((self.loss, sentence(self.what, owner, self.since)));
+            lacks.push((self.loss, sentence(self.what, owner, self.needs)));
             return false;
         }
         if self.is_extended() {
@@ -242,12 +238,12 @@ impl Feature {
         let is_same = |other: &Feature| (other.place, other.pointer) == (self.place, self.pointer);
         FEATURES
             .iter()
-            .any(|other| is_same(other) && other.since < self.since)
+            .any(|other| is_same(other) && other.needs.since() < self.needs.since())
     }
 }
 
-fn sentence(what: &str, owner: &str, since: Version) -> String {
-    format!("{what}{owner} came with Weaviate {}.{}", since.0, since.1)
+fn sentence(what: &str, owner: &str, needs: Capability) -> String {
+    format!("{what}{owner} came with Weaviate {}", needs.first_release())
 }
 
 /// The parts of a class that can contain a setting, each with a description of its owner.

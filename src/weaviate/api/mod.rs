@@ -4,6 +4,7 @@
 pub(super) mod aggregate;
 pub(super) mod aliases;
 pub(super) mod calls;
+pub(super) mod capabilities;
 pub(super) mod count;
 pub(super) mod features;
 pub(super) mod incarnation;

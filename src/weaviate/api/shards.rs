@@ -13,6 +13,7 @@ use serde_json::json;
 
 use crate::error::Result;
 use crate::model::CollectionName;
+use crate::weaviate::api::capabilities::Capability;
 use crate::weaviate::api::features::version_numbers;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
@@ -24,7 +25,7 @@ const AT_ONCE: usize = 8;
 /// True if servers of this version report every object of a batch that a read-only shard refuses. Older ones report only
 /// the first one as failed, and the others as stored although they are not (1.27, 1.32).
 pub fn reports_refused_batches(version: &str) -> bool {
-    version_numbers(version).is_some_and(|version| version >= (1, 40))
+    Capability::RefusedBatches.is_in(version_numbers(version))
 }
 
 /// What a shard does with writes.
