@@ -13,6 +13,7 @@ mod fuzz_tests;
 mod health;
 mod identity;
 mod jobs;
+mod key_merge;
 mod lookup;
 mod obligations;
 mod pages;

@@ -3,12 +3,12 @@
 //! Both sides are read in key order and merged in constant memory. Creation times show whether an object is missing
 //! from the archive or was added later.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
+use crate::commands::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::pages::Pages;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Member};
@@ -65,31 +65,18 @@ pub(super) async fn compare(
 ) -> Result<(Census, u64)> {
     let (mut census, mut listed) = (Census::default(), 0);
     let archived = archive.source();
-    let mut archived = InOrder::of(policy, &archived, lanes_in_order(archive));
-    let mut live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
-    let (mut ours, mut theirs) = (archived.next().await?, live.next().await?);
-    loop {
-        let order = match (&ours, &theirs) {
-            (None, None) => return Ok((census, listed)),
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-            (Some((ours, _)), Some((theirs, _))) => ours.cmp(theirs),
-        };
-        match (&theirs, order) {
-            (_, Ordering::Less) => census.removed += 1,
-            (Some((key, times)), Ordering::Greater) if !known.contains(key) => {
-                census.live_only(*times, since)
-            }
-            _ => {}
-        }
-        if order != Ordering::Greater {
-            ours = archived.next().await?;
-        }
-        if order != Ordering::Less {
-            listed += 1;
-            theirs = live.next().await?;
+    let archived = InOrder::of(policy, &archived, lanes_in_order(archive));
+    let live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let mut keys = KeyMerge::new(archived, live);
+    while let Some((key, pair)) = keys.next().await? {
+        listed += u64::from(!matches!(pair, Pair::First(_)));
+        match pair {
+            Pair::First(_) => census.removed += 1,
+            Pair::Second(times) if !known.contains(&key) => census.live_only(times, since),
+            Pair::Second(_) | Pair::Both(..) => {}
         }
     }
+    Ok((census, listed))
 }
 
 /// Live objects that the archive lacks or has with another update time.
@@ -107,22 +94,17 @@ pub(super) async fn unarchived(
     archive: &Archive,
 ) -> Result<Unarchived> {
     let archived = archive.source();
-    let mut archived = InOrder::of(policy, &archived, lanes_in_order(archive));
-    let mut live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
-    let mut found = Unarchived::default();
-    let mut ours = archived.next().await?;
-    while let Some((key, times)) = live.next().await? {
-        while ours.as_ref().is_some_and(|(ours, _)| *ours < key) {
-            ours = archived.next().await?;
-        }
-        let is_held = ours
-            .as_ref()
-            .is_some_and(|(ours, then)| *ours == key && then.updated == times.updated);
-        if !is_held {
-            found.count += 1;
-            let earliest = found.earliest.unwrap_or(times.updated);
-            found.earliest = Some(earliest.min(times.updated));
-        }
+    let archived = InOrder::of(policy, &archived, lanes_in_order(archive));
+    let live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let (mut keys, mut found) = (KeyMerge::new(archived, live), Unarchived::default());
+    while let Some((_, pair)) = keys.next().await? {
+        let updated = match pair {
+            Pair::Second(now) => now.updated,
+            Pair::Both(then, now) if then.updated != now.updated => now.updated,
+            Pair::First(_) | Pair::Both(..) => continue,
+        };
+        found.count += 1;
+        found.earliest = Some(found.earliest.unwrap_or(updated).min(updated));
     }
     Ok(found)
 }
@@ -340,8 +322,13 @@ impl<'a, S: Source> InOrder<'a, S> {
             page: Vec::new().into_iter(),
         }
     }
+}
 
-    pub async fn next(&mut self) -> Result<Option<(Key, Times)>> {
+impl<S: Source> KeyStream for InOrder<'_, S> {
+    type Value = Times;
+    type Error = Error;
+
+    async fn next(&mut self) -> Result<Option<(Key, Times)>> {
         loop {
             if let Some(next) = self.page.next() {
                 return Ok(Some(next));

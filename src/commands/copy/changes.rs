@@ -6,13 +6,13 @@
 
 mod versions;
 
-use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::CopyRequest;
+use crate::commands::key_merge::{KeyMerge, Pair};
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
 use crate::commands::target::{Content, ContentHasher};
@@ -245,13 +245,11 @@ impl Comparison {
         // A server that was just written to sorts its memory for each page, so large pages are faster. Only the source has
         // shown how large the objects are.
         let keys = self.source.keys.keys_at_once();
+        let source = InOrder::in_pages_of(keys, &self.policy, &self.source.keys, all());
+        let target = InOrder::in_pages_of(keys, &self.policy, &self.target.keys, all());
         Differences {
             of: self,
-            source: InOrder::in_pages_of(keys, &self.policy, &self.source.keys, all()),
-            target: InOrder::in_pages_of(keys, &self.policy, &self.target.keys, all()),
-            ours: None,
-            theirs: None,
-            has_begun: false,
+            keys: KeyMerge::new(source, target),
         }
     }
 
@@ -351,55 +349,35 @@ impl Found {
 /// The differences between source and target, in groups.
 pub(super) struct Differences<'a> {
     of: &'a Comparison,
-    source: InOrder<'a, CollectionSource>,
-    target: InOrder<'a, CollectionSource>,
-    /// The next object of each end.
-    ours: Option<(Key, Times)>,
-    theirs: Option<(Key, Times)>,
-    has_begun: bool,
+    /// Source and target.
+    keys: KeyMerge<InOrder<'a, CollectionSource>, InOrder<'a, CollectionSource>>,
 }
 
 impl Differences<'_> {
     /// The next group; `None` at the end. A group may have no differences.
     pub async fn next(&mut self) -> Result<Option<Found>> {
-        if !std::mem::replace(&mut self.has_begun, true) {
-            self.ours = self.source.next().await?;
-            self.theirs = self.target.next().await?;
-        }
         let (mut found, mut doubtful) = (Found::default(), Vec::new());
         while found.changed.len() + doubtful.len() < GROUP && found.equal.len() < MAX_EQUAL {
-            let order = match (&self.ours, &self.theirs) {
-                (None, None) if found.is_empty() && doubtful.is_empty() => return Ok(None),
-                (None, None) => break,
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (Some((ours, _)), Some((theirs, _))) => ours.cmp(theirs),
+            let Some((key, pair)) = self.keys.next().await? else {
+                if found.is_empty() && doubtful.is_empty() {
+                    return Ok(None);
+                }
+                break;
             };
-            match (&self.ours, &self.theirs, order) {
-                (Some((key, _)), _, Ordering::Less | Ordering::Equal)
-                    if self.of.rejected.contains(key) => {}
-                (Some((key, times)), _, Ordering::Less) => {
-                    found.changed.push((key.clone(), self.of.judge(*times)));
-                }
-                (_, Some((key, _)), Ordering::Greater) => {
-                    found.changed.push((key.clone(), Change::Removed));
-                }
-                (Some((key, times)), _, Ordering::Equal)
+            match pair {
+                Pair::Second(_) => found.changed.push((key, Change::Removed)),
+                _ if self.of.rejected.contains(&key) => {}
+                Pair::First(times) => found.changed.push((key, self.of.judge(times))),
+                Pair::Both(times, _)
                     if times.updated >= self.of.began - SKEW
-                        && !self.of.copied.has(key, times.updated) =>
+                        && !self.of.copied.has(&key, times.updated) =>
                 {
-                    doubtful.push(key.clone());
+                    doubtful.push(key);
                 }
-                (Some((key, times)), _, Ordering::Equal) if self.of.shows_equal => {
-                    found.equal.push((key.clone(), times.updated));
+                Pair::Both(times, _) if self.of.shows_equal => {
+                    found.equal.push((key, times.updated));
                 }
-                _ => {}
-            }
-            if order != Ordering::Greater {
-                self.ours = self.source.next().await?;
-            }
-            if order != Ordering::Less {
-                self.theirs = self.target.next().await?;
+                Pair::Both(..) => {}
             }
         }
         self.of.compare(&doubtful, &mut found).await?;

@@ -3,13 +3,13 @@
 //! Objects are compared by the hashes of their canonical forms. Only objects that differ and are shown are parsed to
 //! find the differing parts, one page at a time.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::reading::{Entry, HashedPage, Reading, Stop};
+use super::reading::{HashedPage, Reading, Stop};
 use crate::archive::Selection;
 use crate::commands::diff::report::{Change, Counts, Difference, MAX_LISTED_PARTS};
+use crate::commands::key_merge::{KeyMerge, KeyStream, Next, Pair};
 use crate::error::Result;
 use crate::event::{Event, Reporter};
 use crate::format::{ContentCollector, ObjectContent, Part, Shape, Tallies};
@@ -57,36 +57,6 @@ impl Side {
         }
     }
 
-    fn entry(&self) -> Option<&Entry> {
-        self.page.as_ref()?.entries.get(self.at)
-    }
-
-    /// True if every object of the current page was compared.
-    fn is_page_over(&self) -> bool {
-        self.page.is_some() && self.entry().is_none()
-    }
-
-    fn is_repeated(&self) -> bool {
-        self.entry()
-            .is_some_and(|entry| Some(&entry.key) == self.last.as_ref())
-    }
-
-    fn pass(&mut self) {
-        self.last = self.entry().map(|entry| entry.key.clone());
-        self.at += 1;
-    }
-
-    async fn turn_page(&mut self) -> Result<(), Stop> {
-        // Drops the old page first, to hold no third one.
-        self.page = None;
-        self.page = self.reading.next().await?;
-        self.at = 0;
-        if let Some(page) = &self.page {
-            self.tallies.merge(page.tallies.list());
-        }
-        Ok(())
-    }
-
     /// Parses the wanted objects of this page. Of a repeated key only the first object is used.
     fn contents(&self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, ObjectContent>> {
         let Some(page) = &self.page else {
@@ -103,10 +73,53 @@ impl Side {
     }
 }
 
+/// An object at one end.
+pub(super) struct HashedObject {
+    /// `None` if it cannot be read.
+    hash: Option<[u8; 32]>,
+    times: Times,
+    /// True if the object before it has the same key.
+    is_repeated: bool,
+    is_last_of_page: bool,
+}
+
+impl KeyStream for Side {
+    type Value = HashedObject;
+    type Error = Stop;
+
+    async fn next(&mut self) -> Next<HashedObject, Stop> {
+        if self
+            .page
+            .as_ref()
+            .is_none_or(|page| self.at == page.entries.len())
+        {
+            // Drops the old page first, to hold no third one.
+            self.page = None;
+            self.page = self.reading.next().await?;
+            self.at = 0;
+            if let Some(page) = &self.page {
+                self.tallies.merge(page.tallies.list());
+            }
+        }
+        let entries = self.page.as_ref().map_or(&[][..], |page| &page.entries);
+        let Some(entry) = entries.get(self.at) else {
+            return Ok(None);
+        };
+        self.at += 1;
+        let before = self.last.replace(entry.key.clone());
+        let object = HashedObject {
+            hash: entry.hash,
+            times: entry.times,
+            is_repeated: before.as_ref() == Some(&entry.key),
+            is_last_of_page: self.at == entries.len(),
+        };
+        Ok(Some((entry.key.clone(), object)))
+    }
+}
+
 /// A running merge.
 pub(super) struct Merge<'a> {
-    pub one: Side,
-    pub two: Side,
+    pub sides: KeyMerge<Side, Side>,
     pub judge: &'a dyn Judge,
     pub reporter: &'a dyn Reporter,
     /// The expected number of objects at the larger end, if known.
@@ -123,8 +136,7 @@ pub(super) struct Merge<'a> {
 impl<'a> Merge<'a> {
     pub fn new(one: Side, two: Side, judge: &'a dyn Judge, reporter: &'a dyn Reporter) -> Self {
         Merge {
-            one,
-            two,
+            sides: KeyMerge::new(one, two),
             judge,
             reporter,
             total: None,
@@ -138,77 +150,41 @@ impl<'a> Merge<'a> {
 
     /// Reads both ends completely.
     pub async fn run(&mut self) -> Result<(), Stop> {
-        // Both at the same time: neither end waits for the other.
-        let (one, two) = tokio::join!(self.one.turn_page(), self.two.turn_page());
-        one.and(two)?;
-        loop {
-            self.turn_pages().await?;
-            match (self.one.entry(), self.two.entry()) {
-                (None, None) => return Ok(()),
-                (one, two) => match order(one, two) {
-                    Ordering::Less => self.only_one(),
-                    Ordering::Greater => self.only_two(),
-                    Ordering::Equal => self.in_both(),
-                },
+        while let Some((key, pair)) = self.sides.next().await? {
+            let is_page_over = match &pair {
+                Pair::First(object) | Pair::Second(object) => object.is_last_of_page,
+                Pair::Both(one, two) => one.is_last_of_page || two.is_last_of_page,
+            };
+            self.compare(key, pair);
+            if is_page_over {
+                // The page is dropped with the next object.
+                self.explain()?;
+                let (one, two) = self.sides.streams();
+                self.reporter.event(&Event::Compared {
+                    objects: one.tallies.count().max(two.tallies.count()),
+                    total: self.total,
+                });
             }
         }
-    }
-
-    /// Reads the next page of an end whose page is finished, after the differing parts on the old pages are found.
-    async fn turn_pages(&mut self) -> Result<(), Stop> {
-        if !(self.one.is_page_over() || self.two.is_page_over()) {
-            return Ok(());
-        }
-        self.explain()?;
-        if self.one.is_page_over() {
-            self.one.turn_page().await?;
-        }
-        if self.two.is_page_over() {
-            self.two.turn_page().await?;
-        }
-        let objects = self.one.tallies.count().max(self.two.tallies.count());
-        self.reporter.event(&Event::Compared {
-            objects,
-            total: self.total,
-        });
         Ok(())
     }
 
-    fn only_one(&mut self) {
-        let change = match self.one.is_repeated() {
-            true => Change::RepeatedInOne,
-            false => Change::Missing,
-        };
-        if let Some((key, times)) = self.one.entry().map(Entry::named) {
-            self.note(change, key, [Some(times), None]);
-        }
-        self.one.pass();
-    }
-
-    fn only_two(&mut self) {
-        let change = match self.two.is_repeated() {
-            true => Change::RepeatedInTwo,
-            false => Change::Extra,
-        };
-        if let Some((key, times)) = self.two.entry().map(Entry::named) {
-            self.note(change, key, [None, Some(times)]);
-        }
-        self.two.pass();
-    }
-
-    fn in_both(&mut self) {
-        if let (Some(one), Some(two)) = (self.one.entry(), self.two.entry()) {
-            match (one.hash, two.hash) {
-                (None, _) | (_, None) => self.counts.unreadable += 1,
-                (Some(ours), Some(theirs)) if ours == theirs => {}
-                _ => {
-                    let (key, times) = (two.key.clone(), [one, two].map(|it| Some(it.times)));
-                    self.note(Change::Different, key, times);
-                }
+    fn compare(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
+        let (change, times) = match pair {
+            Pair::First(one) if one.is_repeated => (Change::RepeatedInOne, [Some(one.times), None]),
+            Pair::First(one) => (Change::Missing, [Some(one.times), None]),
+            Pair::Second(two) if two.is_repeated => {
+                (Change::RepeatedInTwo, [None, Some(two.times)])
             }
-        }
-        self.one.pass();
-        self.two.pass();
+            Pair::Second(two) => (Change::Extra, [None, Some(two.times)]),
+            Pair::Both(one, two) if one.hash.is_none() || two.hash.is_none() => {
+                self.counts.unreadable += 1;
+                return;
+            }
+            Pair::Both(one, two) if one.hash == two.hash => return,
+            Pair::Both(one, two) => (Change::Different, [Some(one.times), Some(two.times)]),
+        };
+        self.note(change, key, times);
     }
 
     fn note(&mut self, change: Change, key: Key, times: [Option<Times>; 2]) {
@@ -243,7 +219,8 @@ impl<'a> Merge<'a> {
             return Ok(());
         }
         let wanted: BTreeSet<Key> = self.pending.keys().cloned().collect();
-        let (ones, mut twos) = (self.one.contents(&wanted)?, self.two.contents(&wanted)?);
+        let (one, two) = self.sides.streams();
+        let (ones, mut twos) = (one.contents(&wanted)?, two.contents(&wanted)?);
         for (key, one) in ones {
             let two = twos.remove(&key).unwrap_or_default();
             let mut differing = one.parts_that_differ(&two);
@@ -269,16 +246,6 @@ fn is_selected(part: &Part, selection: &Selection) -> bool {
         Part::VectorForm { name, .. } | Part::VectorNumber { name, .. } => {
             selection.has_vector(name.as_deref().unwrap_or_default())
         }
-    }
-}
-
-/// Which of the two entries comes first; a missing one comes last.
-fn order(one: Option<&Entry>, two: Option<&Entry>) -> Ordering {
-    match (one, two) {
-        (Some(one), Some(two)) => one.key.cmp(&two.key),
-        (Some(_), None) => Ordering::Less,
-        (None, Some(_)) => Ordering::Greater,
-        (None, None) => Ordering::Equal,
     }
 }
 

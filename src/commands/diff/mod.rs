@@ -255,8 +255,9 @@ impl Ends {
         merge.limit = limit.saturating_sub(found.shown.len());
         merge.selection = self.scope.selection.clone();
         merge.run().await?;
-        found.one = EndTally::of(self.one.title.clone(), &merge.one.tallies);
-        found.two = EndTally::of(self.two.title.clone(), &merge.two.tallies);
+        let (one, two) = merge.sides.streams();
+        found.one = EndTally::of(self.one.title.clone(), &one.tallies);
+        found.two = EndTally::of(self.two.title.clone(), &two.tallies);
         found.counts.add_objects(merge.counts);
         found.shown.extend(merge.shown);
         Ok(())

@@ -82,12 +82,6 @@ pub(super) struct Entry {
     pub times: Times,
 }
 
-impl Entry {
-    pub fn named(&self) -> (Key, Times) {
-        (self.key.clone(), self.times)
-    }
-}
-
 /// A page with the hashes of its objects.
 pub(super) struct HashedPage {
     pub entries: Vec<Entry>,

@@ -17,6 +17,7 @@ use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::tenants::SourceTenants;
+use crate::commands::key_merge::KeyStream;
 use crate::commands::reconcile::InOrder;
 use crate::error::Result;
 use crate::event::Event;

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use crate::commands::copy::looked::Looked;
 use crate::commands::copy::request::{CATCH_UP, COPIES_ALIASES, first};
+use crate::commands::key_merge::KeyStream;
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
 use crate::commands::source::list_aliases;
