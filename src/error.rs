@@ -8,7 +8,8 @@ use std::fmt;
 use std::time::Duration;
 
 /// The meaning of an error for the user. Each kind has its own exit code.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Kind {
     /// A failure that no other kind describes.
     Failed,
@@ -104,6 +105,7 @@ struct Details {
     hint: Option<String>,
     cause: Option<Box<dyn std::error::Error + Send + Sync>>,
     member: Option<u32>,
+    can_be_salvaged: bool,
 }
 
 /// The result of every fallible function of the program.
@@ -121,6 +123,7 @@ impl Error {
             hint: None,
             cause: None,
             member: None,
+            can_be_salvaged: false,
         }))
     }
 
@@ -190,6 +193,17 @@ impl Error {
     /// The number of the collection within its group that the error concerns.
     pub fn member(&self) -> Option<u32> {
         self.0.member
+    }
+
+    /// Sets the hint of a damaged archive whose intact objects can be saved.
+    pub(crate) fn with_salvage_hint(mut self, hint: impl Into<String>) -> Self {
+        self.0.can_be_salvaged = true;
+        self.with_hint(hint)
+    }
+
+    /// True for a damaged archive whose intact objects can be saved.
+    pub(crate) fn can_be_salvaged(&self) -> bool {
+        self.0.can_be_salvaged
     }
 
     /// The kind of the error.

@@ -1,5 +1,8 @@
 //! elysiactl: backup, restore, clear, copy and verify of Weaviate collections that survive any interruption.
 //!
+//! **Programs that use this library start at [`api`].** The other modules stay compatible, but are the inside of the
+//! program.
+//!
 //! Backup, restore, clear and copy share one engine, which moves batches from a source to a sink. A job is a set of
 //! lanes. The batches of a lane follow each other; only different lanes run in parallel. The position of a lane is
 //! stored in the journal and nowhere else: a source answers "which objects come after this cursor?", so a retry and a
@@ -11,7 +14,8 @@
 //!
 //! | floor | rooms |
 //! |---|---|
-//! | 6 | `cli` |
+//! | 7 | `cli` |
+//! | 6 | `api` |
 //! | 5 | `commands`, `sandbox` |
 //! | 4 | `engine`, `archive`, `catalog` |
 //! | 3 | `journal`, `weaviate`, `storage`, `format` (none knows another) |
@@ -19,6 +23,7 @@
 //! | 1 | `job`, `retry`, `disk` |
 //! | 0 | `model`, `error`, `count`, `sync` |
 
+pub mod api;
 pub mod archive;
 pub mod catalog;
 pub mod cli;

@@ -15,7 +15,8 @@ use crate::format::Codec;
 use crate::storage::{Staging, Storage};
 
 /// The layout of an archive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Format {
     /// One JSON document.
     Json,

@@ -22,6 +22,12 @@ use crate::storage::{self, Storage};
 #[derive(Clone)]
 pub struct Archive(pub(crate) Arc<Opened>);
 
+impl std::fmt::Debug for Archive {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Archive").field(&self.path()).finish()
+    }
+}
+
 pub(crate) struct Opened {
     at: Location,
     pub(crate) units: Box<dyn Units>,
@@ -61,7 +67,7 @@ impl Opened {
                 "{sort} {index} of `{}` is damaged",
                 path.display()
             ))
-            .with_hint("replace it with an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`")
+            .with_salvage_hint("replace it with an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`")
     }
 }
 
@@ -80,6 +86,14 @@ impl Archive {
     pub fn open_as_told(path: &Path, policy: &Policy, reading: &Reading) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
         Archive::find(storage, name, reading)
+    }
+
+    /// A file of another program with other definitions and names than it was opened with. It is not read again.
+    pub(crate) fn defined_by(&self, reading: &Reading) -> Result<Self> {
+        match self.0.units.defined_by(reading) {
+            Some(found) => Archive::of(&self.0.at, found),
+            None => Ok(self.clone()),
+        }
     }
 
     /// The archives at `path`: each collection of a server's export, or `path` itself.

@@ -348,7 +348,7 @@ pub(super) fn broken_seal() -> Error {
         Kind::Difference,
         "the checksum is wrong: the archive is damaged or was edited",
     )
-    .with_hint(
+    .with_salvage_hint(
         "use an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify --reseal`",
     )
 }

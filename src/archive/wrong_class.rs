@@ -20,7 +20,7 @@ const MAX_NAMES: usize = 1_000;
 const NAMED: usize = 5;
 
 /// The collections that the objects of a document belong to.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Classes {
     by_name: BTreeMap<CollectionName, u64>,
     /// Invalid names, and names beyond [`MAX_NAMES`].

@@ -22,6 +22,7 @@ pub use cache::{FILE, cached, remember};
 pub use entry::{Entry, Group, select};
 pub use mark::leftovers;
 pub use readers::{Reading, reader_of, used};
+pub(crate) use removal::REPEATED;
 pub use removal::{Removal, remove, remove_rest};
 pub use retention::{Candidate, Policy, Reason};
 pub use verification::Verification;

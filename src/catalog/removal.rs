@@ -129,10 +129,13 @@ fn fits(written: Result<()>) -> Result<bool> {
     }
 }
 
+/// The ending of a hidden file beside an archive whose run has made an earlier one of the same collection.
+pub(crate) const REPEATED: &str = "repeated";
+
 /// The mark goes last, so that a crash leaves a trace of what is left.
 fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
-    for paper in ["report.json", "report.html", "rejects.jsonl"] {
+    for paper in ["report.json", "report.html", "rejects.jsonl", REPEATED] {
         storage.remove(&format!(".{archive}.{paper}"))?;
     }
     storage.remove(&Verification::key(archive))?;

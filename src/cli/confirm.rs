@@ -82,11 +82,8 @@ impl Confirmer {
         if self.policy.force {
             return Ok(());
         }
-        self.may_ask("--force")?;
-        self.show(
-            plan,
-            &format!("To continue, type the name of the collection ({collection}): "),
-        );
+        let question = format!("To continue, type the name of the collection ({collection})");
+        self.ask(plan, &question, "--force")?;
         match self.input.line() {
             Some(answer) if answer == collection => Ok(()),
             Some(_) => Err(declined(&format!("the answer was not `{collection}`"))
@@ -98,8 +95,7 @@ impl Confirmer {
 
     /// Shows the plan and waits for `yes`; `flag` is the one that confirms in advance.
     pub fn agree(&self, plan: &Plan, question: &str, flag: &str) -> Result<()> {
-        self.may_ask(flag)?;
-        self.show(plan, &format!("{question} To continue, type yes: "));
+        self.ask(plan, &format!("{question} To continue, type yes"), flag)?;
         match self.input.line() {
             Some(answer) if answer.eq_ignore_ascii_case("yes") => Ok(()),
             _ => Err(declined("the answer was not yes")
@@ -107,20 +103,19 @@ impl Confirmer {
         }
     }
 
-    fn may_ask(&self, flag: &str) -> Result<()> {
-        let hint = format!("pass {flag} to confirm in advance");
-        if self.policy.no_input {
-            return Err(declined("--no-input is set").with_hint(hint));
-        }
-        if !self.input.is_terminal {
-            return Err(declined("standard input is not a terminal").with_hint(hint));
-        }
-        Ok(())
-    }
-
-    fn show(&self, plan: &Plan, question: &str) {
+    /// Shows the plan and the question, also if nobody can answer it.
+    fn ask(&self, plan: &Plan, question: &str, flag: &str) -> Result<()> {
         self.out.line(&render_plan(plan, self.out.paint()));
-        self.out.text(question);
+        let why = if self.policy.no_input {
+            "--no-input is set"
+        } else if !self.input.is_terminal {
+            "standard input is not a terminal"
+        } else {
+            self.out.text(&format!("{question}: "));
+            return Ok(());
+        };
+        self.out.line(&format!("cannot ask: {question}"));
+        Err(declined(why).with_hint(format!("pass {flag} to confirm in advance")))
     }
 }
 
@@ -197,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_terminal_or_with_no_input_nothing_is_asked() {
+    fn without_a_terminal_or_with_no_input_the_question_is_shown_and_declined() {
         let piped = asked(Policy::default(), "Article\n", false);
         let no_input = Policy {
             no_input: true,
@@ -205,7 +200,12 @@ mod tests {
         };
         for (answer, shown) in [piped, asked(no_input, "Article\n", true)] {
             assert_eq!(answer.unwrap_err().kind(), Kind::Declined);
-            assert_eq!(shown, "");
+            assert!(shown.starts_with("clear `Article`\n"), "{shown}");
+            assert!(
+                shown.ends_with(
+                    "cannot ask: To continue, type the name of the collection (Article)\n"
+                )
+            );
         }
     }
 

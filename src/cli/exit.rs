@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::commands::run::{combined_exit_code, is_resumable};
 use crate::error::Error;
 
 /// The exit code of the process. Treat a code that is not in this table as a failure.
@@ -69,24 +70,13 @@ impl ExitCode {
 
     /// True if the same command with `--resume` continues where this run stopped.
     pub fn can_be_resumed(self) -> bool {
-        matches!(self, ExitCode::INTERRUPTED | ExitCode::EXHAUSTED)
+        is_resumable(self.0)
     }
 
     /// The code of a run over several collections. 4 or 5 if any of them can be resumed (4 comes first, because the
     /// user stopped the run). Otherwise the only code other than 0, or 1 if there are several different ones.
     pub fn of_several(codes: impl IntoIterator<Item = ExitCode>) -> ExitCode {
-        let bad: std::collections::BTreeSet<ExitCode> = codes
-            .into_iter()
-            .filter(|code| *code != ExitCode::DONE)
-            .collect();
-        if let Some(resumable) = bad.iter().find(|code| code.can_be_resumed()) {
-            return *resumable;
-        }
-        match (bad.first(), bad.len()) {
-            (None, _) => ExitCode::DONE,
-            (Some(code), 1) => *code,
-            _ => ExitCode::FAILED,
-        }
+        ExitCode(combined_exit_code(codes.into_iter().map(|code| code.0)))
     }
 
     /// What the code means, in a few words.

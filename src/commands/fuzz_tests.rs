@@ -1,6 +1,6 @@
 //! Fuzz tests for schema patches and recorded definitions.
 
-use super::restore::Reshape;
+use super::Reshape;
 use crate::fuzz::fuzz;
 use crate::model::Definition;
 

@@ -1,17 +1,21 @@
-//! `jobs ls|show|resume|cancel|prune`: the jobs in a state directory. Reads their states, not their journals.
+//! `jobs ls|show|resume|cancel|prune`: the jobs and runs in a state directory. Reads their states, not their journals.
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 use serde_json::json;
 
-use super::session::{Outcome, Session, Unfinished};
-use super::{backup, clear, restore};
+use super::recorded::Recorded;
+use super::request::{RestoreOptions, Work};
+use super::run::{RunState, RunStatus, is_verdict};
+use super::server::Servers;
+use super::session::notes::{RUN, age};
+use super::session::{Running, Session};
+use super::{backup, clear, copy, restore};
+use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::event::Plan;
-use crate::job::{JobId, JobKind, Verdict};
+use crate::event::{Event, Plan};
+use crate::job::{JobId, JobKind};
 use crate::journal::{JobFolder, Listed, State, StateDir};
-use crate::weaviate::Connection;
 
 /// All jobs, oldest first. Opens no journal.
 pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
@@ -39,6 +43,89 @@ pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
     }
 }
 
+/// What an id names.
+pub(crate) enum Entry {
+    Job(JobId),
+    Run(Box<RunState>),
+}
+
+impl Entry {
+    /// The job whose id starts with `id`, or else the run.
+    pub fn find(jobs: &StateDir, id: &str) -> Result<Self> {
+        let error = match find_job(jobs, id) {
+            Err(error) if error.kind() == Kind::NotFound => error,
+            found => return found.map(Entry::Job),
+        };
+        let mut runs = jobs.run_ids()?;
+        runs.retain(|run| !id.is_empty() && run.as_str().starts_with(id));
+        let [run] = &runs[..] else {
+            return Err(error);
+        };
+        let found = RunState::read(jobs, run)?.ok_or(error)?;
+        Ok(Entry::Run(Box::new(found)))
+    }
+
+    /// What is left to do. Refuses what is done, or what another process works on.
+    pub fn to_resume(&self, jobs: &StateDir) -> Result<Recorded> {
+        match self {
+            Entry::Job(id) => Recorded::to_resume(jobs, &state_of_job(jobs, id)?),
+            Entry::Run(run) => Recorded::of_run(jobs, RunState::clone(run)),
+        }
+    }
+}
+
+/// The status of a run, in one word.
+pub(crate) fn status_of_run(
+    jobs: &StateDir,
+    run: &RunState,
+    listed: &[Listed],
+) -> Result<&'static str> {
+    Ok(match run.status(listed) {
+        _ if jobs.is_run_locked(&run.id)? => "running",
+        RunStatus::Unfinished => "unfinished",
+        RunStatus::Done => "done",
+        RunStatus::Failed => "failed",
+    })
+}
+
+/// Describes a run and its collections.
+pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -> Result<Plan> {
+    let mut plan = Plan::new(format!("run {}", run.id));
+    plan.field("run", &run.id)
+        .field("kind", run.kind)
+        .field("status", status_of_run(jobs, run, listed)?)
+        .field("started", run.started)
+        .field("server", &run.address)
+        .member("exit_code", run.exit_code);
+    if let Some(code) = run.exit_code {
+        plan.words("exit code", code);
+    }
+    let mut members = Vec::new();
+    for name in &run.collections {
+        let job = run.job_for(listed, name);
+        let found = job.and_then(|job| listed.iter().find(|it| it.id == job.job));
+        let (status, code) = (
+            found.map_or("not started", status),
+            job.and_then(State::last_exit_code),
+        );
+        let mut words = job.map_or(status.to_owned(), |job| {
+            format!("{status}, job {}", job.job)
+        });
+        words.extend(code.map(|code| format!(", exit code {code}")));
+        plan.words(format!("`{name}`"), words);
+        let job = job.map(|job| &job.job);
+        members.push(json!({"collection": name, "job": job, "status": status, "exit_code": code}));
+    }
+    plan.member("members", members)
+        .field("folder", jobs.run_folder(&run.id).display());
+    Ok(plan)
+}
+
+/// The id of the run that a job belongs to.
+pub(crate) fn run_of(job: &State) -> Option<String> {
+    RUN.of(job).ok().flatten()
+}
+
 /// Describes the state of a job.
 pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
     let state = match &listed.state {
@@ -61,6 +148,9 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         .member("collections", identity.collections.clone())
         .member("tenants", identity.tenants.clone())
         .member("properties", identity.properties.clone());
+    if let Some(run) = run_of(state) {
+        plan.field("run", run);
+    }
     plan.field("status", status(listed))
         .field("phase", &state.stage);
     plan.number("objects done", state.tally.accepted)
@@ -129,38 +219,25 @@ pub fn status(listed: &Listed) -> &'static str {
 
 /// True for a job that was given up: no verdict has its exit code.
 fn has_failed(state: &State) -> bool {
-    let verdicts = [Verdict::Complete, Verdict::Incomplete, Verdict::Different];
-    let code = state.exit_code;
-    code.is_some_and(|code| verdicts.iter().all(|verdict| verdict.exit_code() != code))
+    state.exit_code.is_some_and(|code| !is_verdict(code))
 }
 
-/// Continues an unfinished job with its recorded settings and the connection of this run.
-pub async fn resume_job(session: &Session, id: &JobId, connection: &Connection) -> Result<Outcome> {
-    let folder = session.state.open_job(id)?;
-    let (state, definition) = (folder.state()?, folder.definition()?);
-    // The verb takes the lock itself.
-    drop(folder);
-    if state.is_done {
-        return Err(Error::new(
-            Kind::Usage,
-            format!("job {id} is done; there is nothing to resume"),
-        ));
-    }
-    debug_assert_eq!(session.unfinished, Unfinished::Resume);
-    match state.spec.identity.kind {
-        JobKind::Backup => backup::resume(session, &state, connection).await,
-        JobKind::Restore => restore::resume(session, (&state, definition), connection).await,
-        JobKind::Clear => clear::resume(session, &state, connection).await,
-        JobKind::Copy => Err(two_servers(id)),
-    }
-}
-
-/// A copy is resumed and cancelled with the connections to both its servers: [`resume_copy`](super::resume_copy).
-fn two_servers(id: &JobId) -> Error {
-    Error::new(
-        Kind::Usage,
-        format!("job {id} is a copy and has two servers"),
-    )
+/// The options that send the rejected objects of a finished restore again. With `force_schema`, differences of the
+/// definition are accepted.
+pub(crate) fn options_for_rejects(
+    session: &Session,
+    id: &JobId,
+    force_schema: bool,
+) -> Result<Vec<RestoreOptions>> {
+    let job = state_of_job(&session.state, id)?;
+    let mut all = match Recorded::of_job(&session.state, &job)?.request.work {
+        Work::Restore(all) => all,
+        _ => Vec::new(),
+    };
+    restore::for_rejects(session, id, &mut all)?;
+    all.iter_mut()
+        .for_each(|it| it.force_schema |= force_schema);
+    Ok(all)
 }
 
 /// The state of a job. Takes its lock for a moment.
@@ -171,28 +248,60 @@ pub fn state_of_job(state: &StateDir, id: &JobId) -> Result<State> {
 /// Cancels a job: undoes its temporary changes, then deletes its unfinished archive and its folder. Collections are
 /// kept, unless `remove_target` is set and the job created the collection. A collection that cannot be identified as
 /// the job's is not changed; then the job and its obligations are kept.
-pub async fn cancel_job(
-    session: &Session,
-    id: &JobId,
-    connection: &Connection,
+pub(crate) fn cancel<'a>(
+    session: &'a Session,
+    servers: &'a Servers,
+    id: &'a JobId,
     remove_target: bool,
-) -> Result<()> {
-    let folder = session.state.open_job(id)?;
-    let state = folder.state()?;
-    if state.is_done && folder.obligations()?.is_empty() {
-        return Err(Error::new(
-            Kind::Usage,
-            format!("job {id} is finished; there is nothing to cancel"),
-        ));
-    }
-    match state.spec.identity.kind {
-        JobKind::Backup => backup::cancel(session, folder, &state, connection).await,
-        JobKind::Restore => {
-            restore::cancel(session, folder, &state, connection, remove_target).await
+) -> Running<'a, ()> {
+    Box::pin(async move {
+        let (folder, server) = (session.state.open_job(id)?, &servers.main);
+        let state = folder.state()?;
+        if state.is_done && folder.obligations()?.is_empty() {
+            let message = format!("job {id} is finished; there is nothing to cancel");
+            return Err(Error::new(Kind::Usage, message));
         }
-        JobKind::Clear => clear::cancel(session, folder, &state, connection).await,
-        JobKind::Copy => Err(two_servers(id)),
+        match state.spec.identity.kind {
+            JobKind::Backup => backup::cancel(session, server, folder).await,
+            JobKind::Restore => {
+                // A damaged request must not keep the job from being cancelled.
+                let archives =
+                    match Recorded::of_job(&session.state, &state).map(|it| it.request.work) {
+                        Ok(Work::Restore(all)) => all.into_iter().map(|it| it.archive).collect(),
+                        _ => Vec::new(),
+                    };
+                restore::cancel(session, server, folder, &archives, remove_target).await
+            }
+            JobKind::Clear => clear::cancel(session, server, folder).await,
+            JobKind::Copy => {
+                copy::cancel(session, servers.source()?, server, folder, remove_target).await
+            }
+        }
+    })
+}
+
+/// Ends a run whose jobs are cancelled. A run with another unfinished job, or one that is done, stays.
+pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
+    let (id, listed) = (&run.id, session.state.jobs()?);
+    if run.members(&listed).any(|job| !job.is_done) {
+        let note = format!(
+            "run {id} has other unfinished jobs; `elysiactl jobs cancel {id}` cancels all of them"
+        );
+        session.reporter.event(&Event::Note(&note));
+    } else if run.status(&listed) != RunStatus::Done {
+        session.state.open_run(id)?.remove()?;
+        let left = run
+            .collections
+            .iter()
+            .filter(|name| run.job_for(&listed, name).is_none());
+        let left: Vec<&str> = left.map(String::as_str).collect();
+        let mut note = format!("run {id} is cancelled");
+        if !left.is_empty() {
+            note += &format!("; not done: {}", some_of(&left));
+        }
+        session.reporter.event(&Event::Note(&note));
     }
+    Ok(())
 }
 
 /// The result of `jobs prune`.
@@ -204,11 +313,27 @@ pub struct Pruned {
     pub refused: Vec<(JobId, Error)>,
 }
 
-/// Removes finished jobs that are older than `older_than`, never unfinished ones. Continues after a job that cannot be
-/// read or removed.
+/// Removes finished jobs and runs that are older than `older_than`, never unfinished ones. The jobs of an unfinished run
+/// stay, because they tell what it has done. Continues after a job that cannot be read or removed.
 pub fn prune_jobs(state: &StateDir, older_than: Duration, is_dry_run: bool) -> Result<Pruned> {
     let mut pruned = Pruned::default();
-    for listed in state.jobs()? {
+    let (all, mut kept_runs) = (state.jobs()?, Vec::new());
+    for run in RunState::all(state)? {
+        let is_open = run.status(&all) == RunStatus::Unfinished || state.is_run_locked(&run.id)?;
+        if is_open || age(run.started) < older_than {
+            kept_runs.push(run);
+        } else if !is_dry_run {
+            state.open_run(&run.id)?.remove()?;
+        }
+    }
+    for listed in all {
+        if listed
+            .state
+            .as_ref()
+            .is_ok_and(|job| kept_runs.iter().any(|run| run.has(job)))
+        {
+            continue;
+        }
         let id = listed.id.clone();
         match prune_job(state, listed, older_than, is_dry_run) {
             Ok(true) => pruned.removed.push(id),
@@ -227,8 +352,7 @@ fn prune_job(
     is_dry_run: bool,
 ) -> Result<bool> {
     let job = listed.state?;
-    let age = Timestamp::now().duration_since(job.started_at()?);
-    if !job.is_done || listed.is_running || age.unsigned_abs() < older_than {
+    if !job.is_done || listed.is_running || age(job.started_at()?) < older_than {
         return Ok(false);
     }
     let id = &listed.id;

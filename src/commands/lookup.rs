@@ -19,6 +19,7 @@ use crate::weaviate::{
 const LAST_TRY: Duration = Duration::from_millis(500);
 
 /// A collection on a server with a supported version.
+#[derive(Clone)]
 pub(super) struct Found {
     pub version: String,
     pub definition: Definition,
@@ -413,6 +414,16 @@ pub(super) fn absolute(path: &Path) -> Result<String> {
         std::path::absolute(path).doing(|| format!("cannot use `{}`", path.display()))?;
     Ok(real(&absolute).display().to_string())
 }
+
+/// Sorts by absolute paths.
+pub(crate) fn sort_by_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result<()> {
+    for one in &*all {
+        absolute(path(one))?;
+    }
+    all.sort_by_cached_key(|one| absolute(path(one)).unwrap_or_default());
+    Ok(())
+}
+
 /// If no tenants are selected, the key must be allowed to see all tenants.
 pub(super) async fn check_sees_all_tenants(
     session: &Session,

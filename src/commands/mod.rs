@@ -1,4 +1,7 @@
-//! One file per verb: each makes the plan, creates source and sink, and runs the engine.
+//! The verbs. Each job is an operation that makes a plan, creates source and sink, and runs the engine.
+//!
+//! `request` holds what the user has asked for, `run` carries it out, and `driver` is the life cycle of each job in it.
+//! `recorded` finds the request again for a resume. `released` keeps programs and jobs of earlier releases working.
 
 mod backup;
 mod backups;
@@ -7,6 +10,7 @@ mod collections;
 mod copy;
 mod demo;
 mod diff;
+mod driver;
 mod facts;
 #[cfg(test)]
 mod fuzz_tests;
@@ -18,8 +22,14 @@ mod lookup;
 mod obligations;
 mod pages;
 pub mod pipes;
+pub(crate) mod question;
 mod reconcile;
+mod recorded;
+mod released;
+pub(crate) mod request;
 mod restore;
+pub(crate) mod run;
+mod server;
 mod session;
 mod source;
 mod subset;
@@ -27,23 +37,17 @@ mod target;
 mod tenants;
 mod verify;
 
-pub use backup::{
-    BackupRequest, BlockedUntil, Labels, backup, backup_into, kept_after, put_beside_archive,
-};
+pub use backup::{kept_after, put_beside_archive};
 pub use backups::{
     Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
     Verdict, check_fresh, find_archives, find_exactly, latest_archives, list_archives, plan_prune,
     prune, show_archive,
 };
-pub use clear::{ClearInactive, ClearMethod, ClearPlan, ClearRequest, clear, plan_clear};
+pub use clear::ClearPlan;
 pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise};
 pub use collections::{
     CollectionRow, add_referenced, create_collection, definitions, definitions_in,
     list_collections, show_collection,
-};
-pub use copy::{
-    BlockWrites, CopyAnswer, CopyRequest, cancel_copy, copy, copy_group, copy_questions,
-    resume_copy,
 };
 pub use demo::demo;
 pub use diff::{
@@ -52,16 +56,25 @@ pub use diff::{
 };
 pub use health::health;
 pub use identity::as_source as state_at_source;
-pub use jobs::{
-    Pruned, cancel_job, describe_job, find_job, list_jobs, prune_jobs, resume_job, state_of_job,
-    status,
+pub(crate) use jobs::{
+    Entry, cancel, cancel_run, describe_run, options_for_rejects, run_of, status_of_run,
 };
+pub use jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
 pub use lookup::hint_for;
-pub use restore::{
-    Reshape, RestoreRequest, Retry, flat_questions, merge_questions, put_in_order,
-    restart_questions, restore, restore_group, retry_rejects, vectorize_questions, without_targets,
+pub(crate) use lookup::sort_by_path;
+pub(crate) use recorded::{Endpoint, Recorded};
+pub use released::{
+    BackupRequest, ClearRequest, CopyAnswer, CopyRequest, RestoreRequest, backup, backup_into,
+    cancel_copy, cancel_job, clear, copy, copy_group, copy_questions, flat_questions,
+    merge_questions, plan_clear, put_in_order, restart_questions, restore, restore_group,
+    resume_copy, resume_job, retry_rejects, vectorize_questions, without_targets,
 };
+pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels, Retry};
+pub(crate) use restore::RestoreOperation;
+pub(crate) use server::{Server, Servers};
 pub use session::{FIRST_LOOK, Outcome, Session, Unfinished};
+pub(crate) use session::{Running, apart};
 pub use source::Inactive;
 pub use subset::Subset;
+pub use target::Reshape;
 pub use verify::archive::{reseal, salvage, verify};

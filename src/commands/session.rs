@@ -1,4 +1,4 @@
-//! What all jobs share before and after the engine runs: finding and claiming unfinished jobs, and explaining errors.
+//! What all jobs share: their settings and services, the run of the engine, and the explanation of errors.
 
 pub(super) mod cancel;
 pub(super) mod estimate;
@@ -14,10 +14,10 @@ use crate::count::counted_of;
 use crate::engine::{self, Context, Stop, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::{Event, Plan, Reporter};
-use crate::job::{Identity, JobId, JobKind, Spec, Summary, Tally, Tuning};
+use crate::job::{Identity, JobId, JobKind, Summary, Tally, Tuning};
 use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKind};
 use crate::retry::Policy;
-use notes::{PUBLISHED, RESUMED};
+use notes::PUBLISHED;
 pub(super) use report::add_to_report;
 pub(super) use unfinished::earlier_outcome;
 
@@ -104,12 +104,28 @@ pub(super) struct Claimed {
 /// How long a command that changes nothing waits for a server that does not answer.
 pub const FIRST_LOOK: Duration = Duration::from_secs(4);
 
+/// The default of `--resume-within`.
+pub(super) const RESUME_WITHIN: Duration = Duration::from_hours(24);
+
+/// The lease timeout: ten times the interval of renewals.
+const SILENCE: Duration = Duration::from_mins(5);
+
 impl Session {
-    /// The same session, set to continue an unfinished job.
-    pub(super) fn resuming(&self) -> Session {
+    /// A session with the default settings.
+    pub(crate) fn new(state: StateDir, reporter: Arc<dyn Reporter>, stop: Stop) -> Self {
         Session {
-            unfinished: Unfinished::Resume,
-            ..self.clone()
+            state,
+            store: StoreKind::default(),
+            unfinished: Unfinished::Refuse,
+            resume_within: RESUME_WITHIN,
+            silence: SILENCE,
+            is_moved: false,
+            is_dry_run: false,
+            reporter,
+            policy: Policy::default(),
+            stop,
+            tuning: Tuning::default(),
+            reached: None,
         }
     }
 
@@ -143,14 +159,8 @@ impl Session {
         if self.is_dry_run {
             return Ok(None);
         }
-        let kind = identity.kind;
-        let subject = match kind {
-            JobKind::Clear => format!("`{}`", identity.source),
-            _ => format!("`{}` into `{}`", identity.source, identity.target),
-        };
-        let claim = self
-            .state
-            .claim(&identity.key(), &format!("the {kind} of {subject}"));
+        let what = format!("the {} of {}", identity.kind, describe(identity));
+        let claim = self.state.claim(&identity.key(), &what);
         claim.map(Some)
     }
 
@@ -199,82 +209,6 @@ impl Session {
                 Ok(None)
             }
             state => state.map(Some),
-        }
-    }
-
-    /// Creates a job with an empty journal. Its state as changed by `state` and the files written by `fill` appear
-    /// together with the job, because it cannot continue without them.
-    pub(super) fn begin(
-        &self,
-        spec: &Spec,
-        fill: impl FnOnce(&JobFolder) -> Result<()>,
-        state: impl FnOnce(&mut State),
-    ) -> Result<Claimed> {
-        let folder = self.state.create_with(spec, self.store, |folder| {
-            folder.update_state(|noted| {
-                noted.reached.clone_from(&self.reached);
-                state(noted);
-            })?;
-            fill(folder)
-        })?;
-        let opened = folder.open_store()?;
-        let state = folder.state()?;
-        Ok(Claimed {
-            folder: Arc::new(folder),
-            opened,
-            state,
-            is_resumed: false,
-        })
-    }
-
-    /// Opens an unfinished job and its journal to continue it.
-    pub(super) fn resume_job(&self, folder: JobFolder) -> Result<Claimed> {
-        let opened = folder.open_store()?;
-        let runs = RESUMED.of(&folder.state()?)?.unwrap_or(0) + 1;
-        let state = folder.update_state(|state| RESUMED.set(state, &runs))?;
-        Ok(Claimed {
-            folder: Arc::new(folder),
-            opened,
-            state,
-            is_resumed: true,
-        })
-    }
-
-    /// Refuses to resume a job if the request differs from the job's in more than tuning.
-    pub(super) fn check_identity(&self, state: &State, asked: &Identity) -> Result<()> {
-        let differences = state.spec.identity.differences(asked);
-        if differences.is_empty() {
-            return Ok(());
-        }
-        self.reporter.event(&Event::Differences(&differences));
-        let names: Vec<String> = differences
-            .iter()
-            .map(|(name, ..)| format!("`{name}`"))
-            .collect();
-        Err(Error::new(
-            Kind::Mismatch,
-            format!(
-                "job {} was started with different settings: {}",
-                state.job,
-                names.join(", ")
-            ),
-        )
-        .with_hint("use the settings of the first run, or pass --restart to start over"))
-    }
-
-    /// The error for an unfinished job: the user must decide what to do with it.
-    pub(super) fn refuse_unfinished(&self, folder: &JobFolder, state: &State) -> Error {
-        // After a kill the summary is a little behind; the journal is not.
-        let opened = folder.open_store().map(|opened| opened.job.tally);
-        let tally = opened.unwrap_or(state.tally);
-        let error = is_unfinished(state, &tally);
-        let here = self.reached.as_ref().map(|reached| reached.url.as_str());
-        match (state.reached.as_ref().map(|reached| &reached.url), here) {
-            (Some(there), Some(here)) if there != here => error.with_hint(format!(
-                "that job belongs to {there}, and this run connects to {here}; run `elysiactl jobs resume {}` or `elysiactl jobs cancel {}` first, or use another --state-dir for each server",
-                state.job, state.job
-            )),
-            _ => error,
         }
     }
 
@@ -356,45 +290,28 @@ impl Session {
         let Ok(state) = folder.state() else {
             return error;
         };
-        let resume = format!("to continue, run `elysiactl jobs resume {}`", folder.id());
-        let hint = match error.hint() {
-            Some(hint) => format!("{hint}; {resume}"),
-            None => resume,
-        };
-        let is_resumable = matches!(
-            error.kind(),
-            Kind::Interrupted | Kind::Exhausted | Kind::Locked
-        );
         // Keeps a more specific text, such as the path of a definition.
         let error = match error.kept() {
             Some(_) => error,
             None => error.with_kept(kept(&state, &state.tally)),
         };
-        if is_resumable {
-            error.with_hint(hint)
-        } else {
-            error
+        match error.kind() {
+            Kind::Interrupted | Kind::Exhausted | Kind::Locked => {
+                with_resume_hint(error, folder.id())
+            }
+            _ => error,
         }
     }
 }
 
-fn is_unfinished(state: &State, tally: &Tally) -> Error {
-    let kind = state.spec.identity.kind;
-    let what = describe(state);
-    let why = state
-        .stopped
-        .as_ref()
-        .map(|stopped| format!(": {}", stopped.message))
-        .unwrap_or_default();
-    Error::new(
-        Kind::Mismatch,
-        format!(
-            "an earlier {kind} of {what} is unfinished (job {}){why}",
-            state.job
-        ),
-    )
-    .with_kept(kept(state, tally))
-    .with_hint("pass --resume to continue, or --restart to start over")
+/// Adds the command that continues a job or a run.
+pub(super) fn with_resume_hint(error: Error, id: &JobId) -> Error {
+    let resume = format!("to continue, run `elysiactl jobs resume {id}`");
+    let hint = match error.hint() {
+        Some(hint) => format!("{hint}; {resume}"),
+        None => resume,
+    };
+    error.with_hint(hint)
 }
 
 /// True once the finished archive of a backup has its final name.
@@ -415,15 +332,14 @@ pub(super) fn is_forbidden(error: &Error) -> bool {
     error.reaction() == Reaction::Forbidden
 }
 
-fn describe(state: &State) -> String {
-    let identity = &state.spec.identity;
+pub(super) fn describe(identity: &Identity) -> String {
     match identity.kind {
         JobKind::Clear => format!("`{}`", identity.source),
         _ => format!("`{}` into `{}`", identity.source, identity.target),
     }
 }
 
-fn kept(state: &State, tally: &Tally) -> String {
+pub(super) fn kept(state: &State, tally: &Tally) -> String {
     if is_published(state) {
         let archive = state.archives.first().map_or("", String::as_str);
         return format!("the archive `{archive}` is finished");
@@ -436,4 +352,12 @@ fn kept(state: &State, tally: &Tally) -> String {
         }
         JobKind::Clear => format!("{done} deleted so far"),
     }
+}
+
+/// Runs `work`, which may wait for a slow disk or store, on a thread of its own: a signal can then end the run.
+pub(crate) async fn apart<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|cause| Error::new(Kind::Failed, "a thread has failed").with_cause(cause))?
 }

@@ -8,22 +8,21 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::commands::session::Session;
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::{Identity, Tally};
-use crate::journal::{JobFolder, State};
 use crate::model::{Definition, Filter, IdSet, closest};
 use crate::pipe::Selection;
 use crate::weaviate::with_properties;
 
 /// What the user selects; the default is everything.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Subset {
     /// Only objects that match this filter.
     pub filter: Option<String>,
     /// Only objects with these ids.
+    #[serde(skip)]
     pub ids: Option<IdSet>,
     /// True if it does not matter that some ids do not exist, as before a clear.
     pub may_lack_ids: bool,
@@ -115,33 +114,6 @@ impl Subset {
         }
     }
 
-    /// Records the ids, which are too many for the identity.
-    pub(super) fn save(&self, folder: &JobFolder) -> Result<()> {
-        match &self.ids {
-            Some(ids) => folder.save_ids(&ids.to_bytes()),
-            None => Ok(()),
-        }
-    }
-
-    /// The selection that a job recorded.
-    pub(super) fn of(session: &Session, state: &State) -> Result<Self> {
-        let identity = &state.spec.identity;
-        let has_ids = identity
-            .settings
-            .iter()
-            .any(|(name, _)| name == Identity::IDS);
-        let ids = match has_ids {
-            true => Some(recorded_ids(session, state)?),
-            false => None,
-        };
-        Ok(Subset {
-            filter: identity.filter.clone(),
-            ids,
-            may_lack_ids: false,
-            properties: identity.properties.clone(),
-        })
-    }
-
     /// Adds the selection to a plan. `all` objects are read, and `selected` of them match, if they were counted.
     pub(super) fn describe(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
         match selected {
@@ -217,13 +189,4 @@ impl Subset {
 /// The number of ids and their hash.
 fn words_of(ids: &IdSet) -> String {
     format!("{} ({})", grouped(ids.len() as u64), ids.hash())
-}
-
-fn recorded_ids(session: &Session, state: &State) -> Result<IdSet> {
-    let bytes = session.state.ids_of(&state.job)?;
-    let ids = bytes.as_deref().and_then(IdSet::from_bytes);
-    ids.ok_or_else(|| {
-        let message = format!("the ids that job {} recorded are missing", state.job);
-        Error::new(Kind::JournalDamaged, message).with_hint("pass --restart to start over")
-    })
 }

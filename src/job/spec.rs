@@ -154,6 +154,12 @@ impl Identity {
     /// The name of the setting of a job that selects objects by their ids.
     pub const IDS: &str = "ids";
 
+    /// The value of one of the other settings.
+    pub(crate) fn setting(&self, name: &str) -> Option<&str> {
+        let found = self.settings.iter().find(|setting| setting.0 == name);
+        found.map(|setting| setting.1.as_str())
+    }
+
     /// True if the user has selected only a part of the collection.
     pub fn is_partial(&self) -> bool {
         let selects_objects = self.filter.is_some()

@@ -1,5 +1,5 @@
-//! The folder of one job, protected by its lock: `lock`, `journal/`, `state.json`, `identity.json`,
-//! `obligations.json`, `definition.json`, `rejects.jsonl`, `retried.jsonl`, `report.json`, `verification.json`,
+//! The folder of one job, protected by its lock: `lock`, `journal/`, `state.json`, `request.json`,
+//! `identity.json`, `obligations.json`, `definition.json`, `rejects.jsonl`, `retried.jsonl`, `report.json`, `verification.json`,
 //! `progress.json`.
 //!
 //! Every write except [`Rejects::append`] is durable on return. Data that exists nowhere else is stored in plain
@@ -193,6 +193,12 @@ impl JobFolder {
         change(&mut obligations);
         let bytes = obligation::encode(&obligations)?;
         durable::write(&self.file("obligations.json"), &bytes)
+    }
+
+    /// Writes a file of the request.
+    pub(crate) fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
+        let _writing = self.writing();
+        durable::write(&self.file(name), bytes)
     }
 
     /// Writes `definition.json`. Call this before the collection is deleted.

@@ -115,6 +115,11 @@ impl StateDir {
         }
     }
 
+    /// The path of the directory.
+    pub(crate) fn path(&self) -> &Path {
+        self.jobs.parent().unwrap_or(&self.jobs)
+    }
+
     /// The path of a job's folder, whether it exists or not.
     pub fn folder(&self, id: &JobId) -> PathBuf {
         self.jobs.join(id.as_str())
@@ -230,9 +235,9 @@ impl StateDir {
         Ok(folder.moved_to(path))
     }
 
-    fn free_id(&self) -> JobId {
+    pub(super) fn free_id(&self) -> JobId {
         let mut id = JobId::random();
-        while self.folder(&id).exists() {
+        while self.folder(&id).exists() || self.path().join("runs").join(id.as_str()).exists() {
             id = JobId::random();
         }
         id

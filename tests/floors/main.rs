@@ -12,9 +12,10 @@ use std::path::{Path, PathBuf};
 use source::{Source, Token};
 
 /// The modules with their floors, as in the picture in `src/lib.rs`.
-const FLOORS: [(&str, u8); 20] = [
-    ("main", 7),
-    ("cli", 6),
+const FLOORS: [(&str, u8); 21] = [
+    ("main", 8),
+    ("cli", 7),
+    ("api", 6),
     ("commands", 5),
     ("sandbox", 5),
     ("engine", 4),

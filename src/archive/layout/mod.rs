@@ -204,6 +204,11 @@ pub(crate) trait Units: Send + Sync {
     /// Compares the stored bytes of a unit with its checksum.
     fn check(&self, index: u64) -> Result<()>;
 
+    /// A file of another program with the definitions and names of `reading`. It is not read again.
+    fn defined_by(&self, _: &foreign::Reading) -> Option<Result<Found>> {
+        None
+    }
+
     /// Reads a unit. Returns an error before any object if it is damaged.
     fn read(&self, index: u64) -> Result<Box<dyn UnitReader>>;
 }

@@ -45,6 +45,12 @@ pub(crate) struct JobsResumeFlags {
     /// Start over if the unfinished backup is older than this [default: as in the first run]
     #[arg(long, value_name = "TIME", value_parser = values::duration, help_heading = "Resume")]
     pub resume_within: Option<Duration>,
+    /// Discard the unfinished job and start over with the same request
+    #[arg(long, help_heading = "Resume")]
+    pub restart: bool,
+    /// Do not ask before a restart, or before clearing a collection that the run has not reached yet
+    #[arg(long, help_heading = "Resume")]
+    pub force: bool,
 }
 
 /// The program's command with all added flags.

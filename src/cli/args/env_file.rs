@@ -17,6 +17,8 @@ const VARIABLE: &str = "ELYSIACTL_ENV_FILE";
 
 /// Set for the new program, to the path of the file, if its server is not the one in the environment.
 pub const OVERRIDDEN: &str = "ELYSIACTL_ENV_FILE_OVERRIDDEN";
+/// Set for the new program, to the absolute path of the file, which a job records.
+pub(crate) const USED: &str = "ELYSIACTL_ENV_FILE_USED";
 /// The variables with a server's address, in order of precedence.
 pub const ADDRESSES: [&str; 3] = ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"];
 /// How the names of variables start that belong to one server.
@@ -63,6 +65,7 @@ pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
         .arg0(words.next().unwrap_or_default())
         .args(words)
         .env_remove(VARIABLE)
+        .env(USED, std::path::absolute(&path).doing(doing)?)
         .envs(variables.into_iter().filter(|(name, _)| is_new(name)))
         .exec();
     Err(failed).doing(doing)

@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use clap::error::ContextKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use super::{Refusal, added, refusal};
+use super::{Refusal, added, context, refusal};
 use crate::error::{Error, Kind};
 
 /// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
@@ -117,6 +118,12 @@ impl Environment {
         environment
     }
 
+    /// The same with this variable.
+    pub(crate) fn with(mut self, name: &str, value: &str) -> Self {
+        self.variables.insert(name.to_owned(), value.to_owned());
+        self
+    }
+
     /// The value of `name`; an empty value counts as not set.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.variables
@@ -160,22 +167,21 @@ pub(super) fn parse(
         .unwrap_or(words.len());
     let (flags, names) = words.split_at(end);
     let all: Vec<OsString> = [flags, &added, names].concat();
-    let matches = read(&all).map_err(|error| match refusal(&error) {
-        Refusal::Usage(error) => Refusal::Usage(with_variables(error, &variables)),
-        text => text,
-    })?;
+    let matches = read(&all).map_err(|error| with_variables(&error, &variables))?;
     Ok(Layered { matches, variables })
 }
 
-fn with_variables(error: Error, variables: &BTreeMap<String, String>) -> Error {
-    let named = variables
-        .iter()
-        .find(|(flag, _)| error.message().contains(&format!("--{flag}")));
-    match named {
-        Some((flag, variable)) => error.with_hint(format!(
-            "--{flag} is set by `{variable}` in the environment"
-        )),
-        None => error,
+/// Names the variable of a flag that the error is about.
+fn with_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> Refusal {
+    let about = [ContextKind::InvalidArg, ContextKind::PriorArg].map(|kind| context(error, kind));
+    let mut flags = about.iter().flat_map(|args| args.split(' '));
+    let named = flags.find_map(|flag| variables.get_key_value(flag.strip_prefix("--")?));
+    match (refusal(error), named) {
+        (Refusal::Usage(error), Some((flag, variable))) => {
+            let hint = format!("--{flag} is set by `{variable}` in the environment");
+            Refusal::Usage(error.with_hint(hint))
+        }
+        (refusal, _) => refusal,
     }
 }
 

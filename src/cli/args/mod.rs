@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use environment::Environment;
@@ -206,6 +207,13 @@ impl CommandLine {
     /// A group of [`added`] flags that this command has.
     pub fn added<T: FromArgMatches>(&self) -> Result<T, Error> {
         T::from_arg_matches(&self.matches).map_err(|error| usage(&error))
+    }
+
+    /// The values of a flag that was typed or set by its variable, by the name of its member (`max_memory`).
+    pub fn given(&self, id: &str) -> Option<Vec<OsString>> {
+        let values = self.matches.try_get_raw(id).ok()??;
+        let is_given = self.matches.value_source(id) == Some(ValueSource::CommandLine);
+        is_given.then(|| values.map(OsString::from).collect())
     }
 }
 

@@ -6,17 +6,9 @@ use std::path::{Path, PathBuf};
 use super::super::args::backups::destination;
 use super::super::args::restore::is_path;
 use super::Run;
-use crate::commands;
-use crate::error::{Error, Kind, Result};
+use crate::commands::{self, apart};
+use crate::error::Result;
 use crate::journal::StateDir;
-
-/// Runs `work`, which may wait for a slow disk or store, on a thread of its own: a signal can then end the run.
-pub(super) async fn apart<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|cause| Error::new(Kind::Failed, "a thread has failed").with_cause(cause))?
-}
 
 impl Run {
     /// The paths of archives, each named by its path or by its id at `from`.

@@ -1,8 +1,5 @@
 //! `backups …`.
 
-use std::num::NonZeroU32;
-use std::path::PathBuf;
-
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -12,13 +9,10 @@ use super::super::args::backups::{
 };
 use super::super::numbers;
 use super::super::render::render_table;
-use super::archives::apart;
-use super::several::Several;
 use super::{Done, GRACE, Run};
-use crate::catalog::Policy;
 use crate::commands::{
     self, Archived, Fate, Freshness, PrunePlan, PruneRequest, PrunedArchives, Scope, Session,
-    Verdict,
+    Verdict, apart,
 };
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -277,7 +271,9 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     if count > 0 && !args.force {
         let question = question(&request, &plan);
         let wanted = format!("{} will be deleted.", counted(count as u64, "archive"));
-        run.agree(&session, &question, &wanted, "--force").await?;
+        run.asker(&session, false, &[])
+            .agree(&question, wanted, "--force")
+            .await?;
     }
     run.show_needed(&plan);
     let judged = plan.verdicts.len();
@@ -364,48 +360,8 @@ fn question(request: &PruneRequest, plan: &PrunePlan) -> Plan {
 }
 
 impl Run {
-    /// `backup --keep-last`: deletes older archives in the groups of the `archives` that were just made in the folder.
-    pub(super) async fn prune_after(
-        &self,
-        session: &Session,
-        (folder, last): (PathBuf, Option<NonZeroU32>),
-        archives: Vec<String>,
-        all: &mut Several,
-    ) {
-        let Some(last) = last.filter(|_| !archives.is_empty()) else {
-            return;
-        };
-        if let Err(error) = self.keep_last(session, folder, last, archives).await {
-            let error = error.within("cannot delete old archives");
-            all.add(self, "--keep-last", Err(error), false);
-        }
-    }
-
-    async fn keep_last(
-        &self,
-        session: &Session,
-        from: PathBuf,
-        last: NonZeroU32,
-        archives: Vec<String>,
-    ) -> Result<()> {
-        let request = PruneRequest {
-            from,
-            scope: Scope::default(),
-            groups_of: archives,
-            policy: Policy {
-                last: last.get(),
-                ..Policy::default()
-            },
-        };
-        let plan = planned(session, &request).await?;
-        self.show_needed(&plan);
-        let judged = plan.verdicts.len();
-        let pruned = pruned(session, request, plan).await?;
-        self.show_pruned(&pruned, judged, false)
-    }
-
     /// Says which archives are kept only for now.
-    fn show_needed(&self, plan: &PrunePlan) {
+    pub(super) fn show_needed(&self, plan: &PrunePlan) {
         for verdict in &plan.verdicts {
             if let Fate::Needed(by) = &verdict.fate {
                 let file = &verdict.archived.entry.file;
@@ -416,7 +372,12 @@ impl Run {
     }
 
     /// Prints what was deleted. With `is_result`, the names are the output of the command.
-    fn show_pruned(&self, pruned: &PrunedArchives, judged: usize, is_result: bool) -> Result<()> {
+    pub(super) fn show_pruned(
+        &self,
+        pruned: &PrunedArchives,
+        judged: usize,
+        is_result: bool,
+    ) -> Result<()> {
         for archived in &pruned.deleted {
             let mut members = members(archived);
             members["fate"] = "delete".into();

@@ -14,8 +14,9 @@ use super::super::config::address::Address;
 use super::super::config::secrets::Header;
 use super::super::config::{KeyScope, OfJob, Purpose};
 use super::connect::{self, Connected};
+use crate::commands::Endpoint;
 use crate::error::{Error, Kind, Result};
-use crate::journal::{KeyFrom, Reached, State};
+use crate::journal::{KeyFrom, Reached};
 
 /// Flags whose values the job has recorded.
 const FLAGS: [&str; 9] = [
@@ -33,20 +34,20 @@ const FLAGS: [&str; 9] = [
 pub(super) fn connect(
     invocation: &Invocation,
     environment: &Environment,
-    state: &State,
+    job: &Endpoint,
     purpose: Purpose,
 ) -> Result<Connected> {
-    let mut run = Resumed {
+    let mut run = Reconnection {
         invocation: invocation.clone(),
         environment: environment.clone(),
         job: OfJob {
-            id: state.job.to_string(),
+            id: job.id.to_string(),
             flags: BTreeSet::new(),
-            is_kept: state.reached.is_some(),
+            is_kept: job.reached.is_some(),
             uses_weaviate_cli: false,
         },
     };
-    match (&state.reached, &state.address) {
+    match (&job.reached, &job.address) {
         (Some(reached), _) => run.reach(reached)?,
         (None, Some(address)) => run.reach_address(address)?,
         (None, None) => {}
@@ -54,13 +55,13 @@ pub(super) fn connect(
     connect::connect(&run.invocation, &run.environment, purpose, Some(&run.job))
 }
 
-struct Resumed {
+struct Reconnection {
     invocation: Invocation,
     environment: Environment,
     job: OfJob,
 }
 
-impl Resumed {
+impl Reconnection {
     fn reach(&mut self, reached: &Reached) -> Result<()> {
         // Checked before the flags from the environment are removed.
         let allowed = KeyScope::at(&self.environment, &reached.url)?;

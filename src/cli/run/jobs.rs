@@ -1,28 +1,28 @@
 //! `jobs …`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::super::args::added::JobsResumeFlags;
-use super::super::args::job::{ResumeArgs, TuningArgs};
+use super::super::args::job::ResumeArgs;
 use super::super::args::restore::RestoreArgs;
 use super::super::args::tools::{
     JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs, JobsResumeArgs,
 };
 use super::super::config::Purpose;
-use super::super::protect::refuse_protected;
 use super::super::render::render_table;
-use super::several::{Several, complete_archive};
+use super::request::Connections;
 use super::{Done, Run, connect};
-use crate::commands::{self, Session};
+use crate::api::{Limits, Request};
+use crate::commands::request::Work;
+use crate::commands::run::{RunState, RunStatus};
+use crate::commands::{self, Endpoint, Entry, Recorded, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
-use crate::job::JobKind;
+use crate::job::{JobId, JobKind};
 use crate::journal::{Listed, State, StateDir};
-use crate::weaviate::Connection;
 
 pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
     match command {
@@ -37,18 +37,32 @@ pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
 
 fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     let state = StateDir::look(&run.state_dir()?);
-    let jobs = commands::list_jobs(&state)?;
-    let jobs: Vec<&Listed> = jobs
-        .iter()
-        .filter(|job| !args.unfinished || !matches!(commands::status(job), "done" | "failed"))
-        .collect();
+    let (all, mut runs) = (commands::list_jobs(&state)?, RunState::all(&state)?);
+    let is_shown = |status: &str| !args.unfinished || !matches!(status, "done" | "failed");
+    let jobs = all.iter().filter(|job| is_shown(commands::status(job)));
+    runs.retain(|it| !args.unfinished || it.status(&all) == RunStatus::Unfinished);
     if run.invocation.cli.output.json {
         for job in jobs {
             run.screen.data_of("job", String::new, members(job))?;
         }
+        for it in &runs {
+            run.print_plan("run", &commands::describe_run(&state, it, &all)?)?;
+        }
         return Ok(Done::default());
     }
-    run.screen.table(&table(&jobs))?;
+    // A run stands in front of its first job.
+    let mut rows = Vec::new();
+    for job in jobs {
+        let own = |it: &RunState| job.state.as_ref().is_ok_and(|job| it.has(job));
+        if let Some(at) = runs.iter().position(own) {
+            rows.push(row_of_run(&state, &runs.remove(at), &all)?);
+        }
+        rows.push(row(job));
+    }
+    for it in &runs {
+        rows.push(row_of_run(&state, it, &all)?);
+    }
+    run.screen.table(&table(rows))?;
     Ok(Done::default())
 }
 
@@ -69,8 +83,7 @@ const HEADING: [&str; 7] = [
 ];
 
 /// The table of jobs, one line each. `jobs show` and `--json` have more details.
-fn table(jobs: &[&Listed]) -> String {
-    let mut rows: Vec<Vec<String>> = jobs.iter().map(|job| row(job)).collect();
+fn table(mut rows: Vec<Vec<String>>) -> String {
     let width = |column: usize| {
         let cells = rows.iter().map(|row| row[column].chars().count());
         cells.max().unwrap_or(0).max(HEADING[column].len())
@@ -101,32 +114,37 @@ fn row(listed: &Listed) -> Vec<String> {
     if let Ok(state) = &listed.state {
         let done = state.tally.accepted + state.tally.rejected;
         row[1] = state.spec.identity.kind.to_string();
-        row[2] = collection(state).to_owned();
+        row[2] = state.collection().to_owned();
         row[4] = match state.total {
             Some(total) if !state.is_done => {
                 format!("{}/{}", grouped(done), grouped(total))
             }
             _ => grouped(done),
         };
-        row[5] = exit_code(state).map_or_else(dash, |code| code.to_string());
-        // The start without seconds, such as 2026-02-01 10:30.
-        row[6] = state
-            .started
-            .chars()
-            .take(16)
-            .collect::<String>()
-            .replace('T', " ");
+        row[5] = state
+            .last_exit_code()
+            .map_or_else(dash, |code| code.to_string());
+        row[6] = minute(&state.started);
     }
     row
 }
 
-/// The name of the job's collection.
-fn collection(state: &State) -> &str {
-    state.collection()
+fn row_of_run(jobs: &StateDir, run: &RunState, all: &[Listed]) -> Result<Vec<String>> {
+    Ok(vec![
+        run.id.to_string(),
+        "run".to_owned(),
+        run.collections.join(", "),
+        commands::status_of_run(jobs, run, all)?.to_owned(),
+        "-".to_owned(),
+        run.exit_code
+            .map_or("-".to_owned(), |code| code.to_string()),
+        minute(&run.started.to_string()),
+    ])
 }
 
-fn exit_code(state: &State) -> Option<u8> {
-    state.last_exit_code()
+/// A time without seconds, such as 2026-02-01 10:30.
+fn minute(time: &str) -> String {
+    time.chars().take(16).collect::<String>().replace('T', " ")
 }
 
 fn members(listed: &Listed) -> Value {
@@ -141,14 +159,15 @@ fn members(listed: &Listed) -> Value {
                 "job": listed.id.as_str(),
                 "status": status,
                 "kind": identity.kind.to_string(),
-                "collection": collection(state),
+                "collection": state.collection(),
                 "source": identity.source,
                 "target": identity.target,
                 "objects_done": state.tally.accepted + state.tally.rejected,
                 "objects_rejected": state.tally.rejected,
                 "objects_total": state.total,
-                "exit_code": exit_code(state),
+                "exit_code": state.last_exit_code(),
                 "started": state.started,
+                "run": commands::run_of(state),
             })
         }
     }
@@ -156,10 +175,15 @@ fn members(listed: &Listed) -> Value {
 
 fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     let state = StateDir::look(&run.state_dir()?);
-    let id = commands::find_job(&state, &args.id)?;
-    let listed = commands::list_jobs(&state)?
-        .into_iter()
-        .find(|job| job.id == id);
+    let all = commands::list_jobs(&state)?;
+    let id = match Entry::find(&state, &args.id)? {
+        Entry::Job(id) => id,
+        Entry::Run(found) => {
+            run.print_plan("run", &commands::describe_run(&state, &found, &all)?)?;
+            return Ok(Done::default());
+        }
+    };
+    let listed = all.into_iter().find(|job| job.id == id);
     let listed = listed
         .ok_or_else(|| Error::new(Kind::NotFound, format!("job {id} was deleted meanwhile")))?;
     let mut plan = commands::describe_job(&state, &listed)?;
@@ -168,112 +192,78 @@ fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     Ok(Done::default())
 }
 
-/// What a resumed job does to its server.
-fn purpose(state: &State) -> Purpose {
-    let identity = &state.spec.identity;
-    match identity.kind {
-        JobKind::Backup => Purpose::Read,
-        JobKind::Restore | JobKind::Copy if !identity.merge => Purpose::Write,
-        JobKind::Restore | JobKind::Copy | JobKind::Clear => Purpose::Destroy,
+/// The connections of a job, as it has recorded them. The source of a copy comes with its purpose.
+fn reconnect(
+    run: &Run,
+    main: &Endpoint,
+    purpose: Purpose,
+    source: Option<(&Endpoint, Purpose)>,
+) -> Result<Connections> {
+    if let Some(flag) = connect::typed_server_flag(&run.invocation).filter(|_| source.is_some()) {
+        let message = format!(
+            "--{flag} is ambiguous: job {} is a copy and has two servers",
+            main.id
+        );
+        return Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was changed")
+            .with_hint("leave the flag out, or run `elysiactl col copy` again with --resume and both servers"));
     }
+    let source = source.map(|(source, purpose)| run.connect_to_job(source, purpose));
+    Ok(Connections {
+        source: source.transpose()?,
+        main: run.connect_to_job(main, purpose)?,
+    })
 }
 
-/// The profile may have been changed to protect the collection after the job started.
-fn refuse_if_protected(state: &State, protect: &[String]) -> Result<()> {
-    let identity = &state.spec.identity;
-    match (purpose(state), identity.kind) {
-        (Purpose::Destroy, JobKind::Clear) => refuse_protected(&identity.source, protect),
-        (Purpose::Destroy, _) => identity
-            .targets()
-            .try_for_each(|name| refuse_protected(name, protect)),
-        _ => Ok(()),
-    }
-}
-
-/// The connection to the source of a copy, as recorded by the job; `None` for other jobs.
-fn source_of_copy(run: &Run, state: &State) -> Result<Option<Connection>> {
-    if state.spec.identity.kind != JobKind::Copy {
-        return Ok(None);
-    }
-    if let Some(flag) = connect::typed_server_flag(&run.invocation) {
-        return Err(Error::new(
-            Kind::Usage,
-            format!(
-                "--{flag} is ambiguous: job {} is a copy and has two servers",
-                state.job
-            ),
-        )
-        .with_kept("nothing was changed")
-        .with_hint(
-            "leave the flag out, or run `elysiactl col copy` again with --resume and both servers",
-        ));
-    }
-    let at_source = commands::state_at_source(state)?;
-    let connected = run.connect_to_job(&at_source, Purpose::Read)?;
-    Ok(Some(connected.connection))
+/// The connections for a recorded request, if the profiles allow it as they are now.
+fn reconnect_for(run: &Run, recorded: &Recorded) -> Result<Connections> {
+    let Recorded {
+        main,
+        source,
+        needs,
+        ..
+    } = recorded;
+    let source = source.as_ref().zip(needs.source.map(Purpose::from));
+    let ends = reconnect(run, main, needs.main.into(), source)?;
+    ends.check_protected(needs)?;
+    Ok(ends)
 }
 
 async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
-    let mut session = run.session(
-        &args.tuning,
-        &ResumeArgs {
-            resume: true,
-            restart: false,
-            moved: args.moved,
-        },
-    )?;
     let added: JobsResumeFlags = run.line.added()?;
-    session.resume_within = added.resume_within.unwrap_or(session.resume_within);
-    let id = commands::find_job(&session.state, &args.id)?;
-    let state = commands::state_of_job(&session.state, &id)?;
-    let source = source_of_copy(run, &state)?;
-    let connection = reconnect(run, &mut session, &state, &args.tuning)?;
-    if let Some(mut source) = source {
-        source.allow_degraded = args.tuning.allow_degraded;
-        let ends = (&source, &connection);
-        return commands::resume_copy(&session, &id, ends)
-            .await
-            .map(Done::from);
+    let wish = ResumeArgs {
+        resume: !added.restart,
+        restart: added.restart,
+        moved: args.moved,
+    };
+    let session = run.session(&args.tuning, &wish)?;
+    let mut recorded = Entry::find(&session.state, &args.id)?.to_resume(&session.state)?;
+    let ends = reconnect_for(run, &recorded)?;
+    let request = &mut recorded.request;
+    if added.restart
+        && matches!(&request.work, Work::Copy(all) if all.iter().any(|it| it.reshape_hash.is_some()))
+    {
+        let message = "the job has not recorded its changes to the definition, so it cannot start over by its id";
+        return Err(Error::new(Kind::Usage, message)
+            .with_hint("run `elysiactl col copy` again with --restart"));
     }
-    let outcome = commands::resume_job(&session, &id, &connection).await?;
-    let made = complete_archive(&outcome).into_iter().collect();
-    let folder = PathBuf::from(&state.spec.identity.target);
-    let mut all = Several::default();
-    all.add(run, state.collection(), Ok(outcome), false);
-    run.prune_after(
-        &session,
-        (folder, commands::kept_after(&state)?),
-        made,
-        &mut all,
-    )
-    .await;
-    Ok(all.done())
-}
-
-/// The target of a job that continues, or whose rejects are sent again.
-fn reconnect(
-    run: &Run,
-    session: &mut Session,
-    state: &State,
-    tuning: &TuningArgs,
-) -> Result<Connection> {
-    let connected = run.connect_to_job(state, purpose(state))?;
-    refuse_if_protected(state, &connected.protect)?;
-    session.reached = Some(connected.reached);
-    Ok(Connection {
-        allow_degraded: tuning.allow_degraded,
-        ..connected.connection
-    })
+    request.limits = run.limits(&args.tuning, request.limits.clone());
+    request.limits.resume_within = added.resume_within.unwrap_or(request.limits.resume_within);
+    // The first command has not confirmed what a restart deletes.
+    request.is_forced = added.force || request.is_forced && recorded.is_trusted && !added.restart;
+    let runner = run.runner(&session, &ends, request)?;
+    run.done(runner.run_recorded(&recorded).await)
 }
 
 /// `col restore --retry-rejects`, with the connection that the earlier job has recorded.
 pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Result<Done> {
-    let mut session = run.session(&args.tuning, &args.resume)?;
+    let session = run.session(&args.tuning, &args.resume)?;
     let id = commands::find_job(&session.state, id)?;
-    let state = commands::state_of_job(&session.state, &id)?;
-    let connection = reconnect(run, &mut session, &state, &args.tuning)?;
-    let outcome = commands::retry_rejects(&session, &id, &connection, args.force_schema).await;
-    outcome.map(Done::from)
+    let options = commands::options_for_rejects(&session, &id, args.force_schema)?;
+    let job = commands::state_of_job(&session.state, &id)?;
+    let ends = reconnect_for(run, &Recorded::of_job(&session.state, &job)?)?;
+    let request = Request::restore(options).limits(run.limits(&args.tuning, Limits::default()));
+    run.carry_out(&session, &ends, request).await
 }
 
 async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
@@ -281,31 +271,49 @@ async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
     let mut session =
         run.plain_session(StateDir::look(&run.state_dir()?), Duration::from_secs(20))?;
     session.is_moved = args.moved;
-    let id = commands::find_job(&session.state, &args.id)?;
-    let state = commands::state_of_job(&session.state, &id)?;
-    let purpose = match (args.remove_target, state.spec.identity.kind) {
-        (true, _) => Purpose::Destroy,
-        (false, JobKind::Backup) => Purpose::Read,
-        (false, _) => Purpose::Write,
-    };
-    let source = source_of_copy(run, &state)?;
-    let connected = run.connect_to_job(&state, purpose)?;
-    let connection = &connected.connection;
-    for target in state.spec.identity.targets().filter(|_| args.remove_target) {
-        let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
-        plan.field("server", &connection.url);
-        let plan = run.screen.with_origin(&plan);
-        run.confirm(&session, &plan, target, args.force, &connected.protect)
-            .await?;
-    }
-    match source {
-        Some(source) => {
-            let ends = (&source, connection);
-            commands::cancel_copy(&session, &id, ends, args.remove_target).await?;
+    let jobs = &session.state;
+    let ended = match Entry::find(jobs, &args.id)? {
+        Entry::Job(id) => {
+            // A damaged run must not keep the job from being cancelled.
+            let of_job = RunState::of_job(jobs, &commands::state_of_job(jobs, &id)?);
+            cancel_job(run, &session, args, &id).await?;
+            of_job.ok().flatten()
         }
-        None => commands::cancel_job(&session, &id, connection, args.remove_target).await?,
-    }
+        Entry::Run(found) => {
+            let (locked, all) = (jobs.open_run(&found.id)?, jobs.jobs()?);
+            if found.status(&all) == RunStatus::Done {
+                let message = format!("run {} is finished; there is nothing to cancel", locked.id);
+                return Err(Error::new(Kind::Usage, message));
+            }
+            for job in found.members(&all) {
+                if !job.is_done || !jobs.obligations_of(&job.job)?.is_empty() {
+                    cancel_job(run, &session, args, &job.job).await?;
+                }
+            }
+            Some(*found)
+        }
+    };
+    ended.map_or(Ok(()), |ended| commands::cancel_run(&session, &ended))?;
     Ok(Done::default())
+}
+
+async fn cancel_job(run: &Run, session: &Session, args: &JobsCancelArgs, id: &JobId) -> Result<()> {
+    let job: State = commands::state_of_job(&session.state, id)?;
+    let purpose = match job.spec.identity.kind {
+        _ if args.remove_target => Purpose::Destroy,
+        JobKind::Backup => Purpose::Read,
+        _ => Purpose::Write,
+    };
+    let source = Endpoint::source_of(&job)?;
+    let source = source.as_ref().map(|source| (source, Purpose::Read));
+    let ends = reconnect(run, &Endpoint::of(&job), purpose, source)?;
+    for target in job.spec.identity.targets().filter(|_| args.remove_target) {
+        let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
+        plan.field("server", &ends.main.connection.url);
+        let asker = run.asker(session, args.force, &ends.main.protect);
+        asker.destroy(&plan, target).await?;
+    }
+    commands::cancel(session, &ends.servers(), id, args.remove_target).await
 }
 
 fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {

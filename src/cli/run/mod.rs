@@ -4,7 +4,9 @@
 //! the first one asks the run to stop, the second one exits at once.
 
 mod archives;
+mod backup;
 mod backups;
+mod clear;
 mod collections;
 mod completion;
 mod connect;
@@ -13,16 +15,18 @@ mod ends;
 mod jobs;
 mod monitor;
 mod pipes;
+mod request;
 mod restore;
 mod rows;
 mod several;
 mod signals;
+mod surroundings;
 mod tools;
 
 use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -30,20 +34,18 @@ use tokio::sync::Notify;
 use super::args::job::{ResumeArgs, TuningArgs};
 use super::args::{self, Command, CommandLine, Environment, Invocation, Refusal, env_file};
 use super::config::Purpose;
-use super::confirm::{Confirmer, Input, Policy as Answers};
 use super::exit::ExitCode;
 use super::output::ColorChoice;
 use super::screen::{Screen, Settings, Streams, end_early};
 use crate::cli::listeners::Ending;
-use crate::commands::{FIRST_LOOK, Outcome, Session, Unfinished};
+use crate::commands::{Endpoint, FIRST_LOOK, Session, Unfinished};
 use crate::engine::{self, Stop};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Plan, Reporter};
-use crate::job::Tuning;
-use crate::journal::{Reached, State, StateDir};
-use crate::retry::Policy;
+use crate::event::{Event, Reporter};
+use crate::journal::StateDir;
 use connect::Connected;
 use monitor::Monitor;
+use surroundings::Resumed;
 
 /// The result of a command.
 #[derive(Debug, Default)]
@@ -51,21 +53,6 @@ pub(super) struct Done {
     code: ExitCode,
     archives: Vec<String>,
     error: Option<Error>,
-}
-
-impl From<Outcome> for Done {
-    fn from(outcome: Outcome) -> Self {
-        let archives = outcome
-            .archive
-            .iter()
-            .map(|path| path.display().to_string())
-            .collect();
-        Done {
-            code: ExitCode(outcome.exit_code),
-            archives,
-            error: None,
-        }
-    }
 }
 
 impl From<Error> for Done {
@@ -81,7 +68,7 @@ impl From<Error> for Done {
 /// Runs the command line of this process.
 pub fn run() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
-    let environment = Environment::of_process();
+    let mut environment = Environment::of_process();
     if completion::answer(&words, &environment) {
         return ExitCode::DONE;
     }
@@ -89,8 +76,8 @@ pub fn run() -> ExitCode {
         Ok(()) => CommandLine::parse(words.clone(), &environment),
         Err(error) => Err(Refusal::Usage(error)),
     };
-    match parsed {
-        Ok(line) => run_line(line, environment),
+    match parsed.and_then(|line| surroundings::recall(&words, line, &mut environment)) {
+        Ok((line, resumed)) => run_line(line, environment, resumed),
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
             let settings = Settings {
@@ -114,20 +101,28 @@ fn print_text(text: &str, code: ExitCode) -> ExitCode {
     code
 }
 
-fn run_line(line: CommandLine, environment: Environment) -> ExitCode {
+fn run_line(line: CommandLine, environment: Environment, resumed: Resumed) -> ExitCode {
     let invocation = line.invocation.clone();
     let settings = invocation.cli.output.settings(invocation.is_dry_run());
     let color = settings.color;
     let mut streams = Streams::of_process(color);
     // A progress bar shows one job.
+    let is_parallel = matches!(&invocation.cli.command, Command::Col(it) if it.is_parallel());
     streams
         .terminal
-        .take_if(|_| matches!(&invocation.cli.command, Command::Col(it) if it.is_parallel()));
+        .take_if(|_| is_parallel || resumed.is_parallel);
     let mut screen = match Screen::open(settings.clone(), streams) {
         Ok(screen) => screen,
         Err(error) => return end_early(settings, Streams::of_process(color), &error),
     };
-    let monitor = match Monitor::start(&invocation, &environment, &mut screen) {
+    // Without a state directory, no command about jobs is printed.
+    if let Ok(path) = connect::state_dir(&invocation, &environment) {
+        screen.names.set_state_dir(&path);
+    }
+    for warning in &resumed.warnings {
+        screen.event(&Event::Warning(warning));
+    }
+    let monitor = match Monitor::start(&invocation, &environment, &resumed, &mut screen) {
         Ok(monitor) => monitor,
         Err(error) => return screen.end(&Ending::of(&error)),
     };
@@ -149,11 +144,12 @@ fn run_line(line: CommandLine, environment: Environment) -> ExitCode {
         environment,
         screen: screen.clone(),
         gave_up: Arc::default(),
-        reached: OnceLock::new(),
+        resumed,
     };
-    let done = runtime
+    let mut done = runtime
         .block_on(run.command_or_signal())
         .unwrap_or_else(Done::from);
+    done.error = done.error.map(|error| screen.names.in_error(error));
     // Everything important is durable by now, so running tasks are dropped.
     runtime.shutdown_timeout(Duration::from_millis(200));
     let rejects = run.rejects(&done.archives);
@@ -177,12 +173,8 @@ pub(super) struct Run {
     screen: Arc<Screen>,
     /// Notified at the end of the grace period after a signal.
     gave_up: Arc<Notify>,
-    /// How the server is reached, once that is known; a new job records it.
-    reached: OnceLock<Reached>,
+    resumed: Resumed,
 }
-
-/// The lease timeout: ten times the interval of renewals.
-const SILENCE: Duration = Duration::from_mins(5);
 
 /// The time to finish after a signal, for commands without --grace.
 const GRACE: Duration = Duration::from_secs(20);
@@ -232,8 +224,8 @@ impl Run {
     }
 
     /// The connection of a job: as recorded by the job, independent of the environment.
-    fn connect_to_job(&self, state: &State, purpose: Purpose) -> Result<Connected> {
-        let connected = connect_job::connect(&self.invocation, &self.environment, state, purpose)?;
+    fn connect_to_job(&self, job: &Endpoint, purpose: Purpose) -> Result<Connected> {
+        let connected = connect_job::connect(&self.invocation, &self.environment, job, purpose)?;
         Ok(self.told(connected))
     }
 
@@ -242,8 +234,6 @@ impl Run {
         for warning in &connected.warnings {
             self.screen.event(&Event::Warning(warning));
         }
-        // A run uses only one server for its job.
-        let _ = self.reached.set(connected.reached.clone());
         connected
     }
 
@@ -272,30 +262,14 @@ impl Run {
 
     /// A session for jobs. Listens for signals.
     fn session(&self, tuning: &TuningArgs, resume: &ResumeArgs) -> Result<Session> {
-        let stop = Stop::new(tuning.grace);
-        self.hear_signals(&stop)?;
-        let state = self.state()?;
+        let mut session = self.plain_session(self.state()?, tuning.grace)?;
         if tuning.report.is_some() {
-            self.screen.record(&state);
+            self.screen.record(&session.state);
         }
-        Ok(Session {
-            state,
-            store: connect::journal_store(&self.environment)?,
-            unfinished: unfinished(resume),
-            resume_within: Duration::from_secs(24 * 3600),
-            silence: SILENCE,
-            is_moved: resume.moved,
-            is_dry_run: self.is_dry_run(),
-            reporter: self.screen.clone(),
-            policy: Policy {
-                patience: tuning.patience(),
-                wait_for_server: self.invocation.cli.connection.wait_for_server,
-                ..Policy::default()
-            },
-            stop,
-            tuning: tuning.tuning(),
-            reached: self.reached.get().cloned(),
-        })
+        session.unfinished = unfinished(resume);
+        session.is_moved = resume.moved;
+        session.policy.patience = tuning.patience();
+        Ok(session)
     }
 
     /// A session for comparisons, which may sort on disk.
@@ -320,24 +294,12 @@ impl Run {
     fn plain_session(&self, state: StateDir, grace: Duration) -> Result<Session> {
         let stop = Stop::new(grace);
         self.hear_signals(&stop)?;
-        Ok(Session {
-            state,
-            store: connect::journal_store(&self.environment)?,
-            unfinished: Unfinished::Refuse,
-            resume_within: Duration::from_secs(24 * 3600),
-            silence: SILENCE,
-            is_moved: false,
-            is_dry_run: self.is_dry_run(),
-            reporter: self.screen.clone(),
-            policy: Policy {
-                patience: Some(Duration::from_secs(20)),
-                wait_for_server: self.invocation.cli.connection.wait_for_server,
-                ..Policy::default()
-            },
-            stop,
-            tuning: Tuning::default(),
-            reached: self.reached.get().cloned(),
-        })
+        let mut session = Session::new(state, self.screen.clone(), stop);
+        session.store = connect::journal_store(&self.environment)?;
+        session.is_dry_run = self.is_dry_run();
+        session.policy.patience = Some(Duration::from_secs(20));
+        session.policy.wait_for_server = self.invocation.cli.connection.wait_for_server;
+        Ok(session)
     }
 
     /// If a question will be asked, reports an unreachable server within seconds.
@@ -346,47 +308,6 @@ impl Run {
         if !force && !no_input && std::io::stdin().is_terminal() {
             session.policy.first_contact = Some(FIRST_LOOK);
         }
-    }
-
-    /// True if somebody is there to answer.
-    fn can_ask(&self) -> bool {
-        !self.invocation.cli.output.no_input && std::io::stdin().is_terminal()
-    }
-
-    /// Asks for confirmation before data is deleted. A signal while waiting means no.
-    async fn confirm(
-        &self,
-        session: &Session,
-        plan: &Plan,
-        name: &str,
-        force: bool,
-        protect: &[String],
-    ) -> Result<()> {
-        let confirmer = self.confirmer(force, protect.to_vec());
-        let (plan, name) = (plan.clone(), name.to_owned());
-        ask(session, move || confirmer.destroy(&plan, &name)).await
-    }
-
-    /// Asks for confirmation before something costs money; `flag` confirms in advance.
-    async fn agree(
-        &self,
-        session: &Session,
-        plan: &Plan,
-        question: &str,
-        flag: &'static str,
-    ) -> Result<()> {
-        let confirmer = self.confirmer(false, Vec::new());
-        let (plan, question) = (plan.clone(), question.to_owned());
-        ask(session, move || confirmer.agree(&plan, &question, flag)).await
-    }
-
-    fn confirmer(&self, force: bool, protect: Vec<String>) -> Confirmer {
-        let answers = Answers {
-            force,
-            no_input: self.invocation.cli.output.no_input,
-            protect,
-        };
-        Confirmer::new(answers, Input::stdin(), self.screen.stderr().clone())
     }
 
     fn hear_signals(&self, stop: &Stop) -> Result<()> {
@@ -409,22 +330,6 @@ impl Run {
             });
         }
         Ok(())
-    }
-}
-
-async fn ask(
-    session: &Session,
-    question: impl FnOnce() -> Result<()> + Send + 'static,
-) -> Result<()> {
-    let asked = tokio::task::spawn_blocking(question);
-    tokio::select! {
-        answer = asked => answer.map_err(|cause| {
-            Error::new(Kind::Failed, "cannot ask for confirmation").with_cause(cause)
-        })?,
-        () = session.stop.asked() => {
-            Err(Error::new(Kind::Declined, "not confirmed: interrupted while waiting for the answer")
-                .with_kept("nothing was changed"))
-        }
     }
 }
 

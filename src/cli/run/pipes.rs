@@ -4,9 +4,9 @@ use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::PathBuf;
 
-use super::archives::apart;
 use super::{Done, Run};
 use crate::commands::Session;
+use crate::commands::apart;
 use crate::commands::pipes::{self, Delivery};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
@@ -39,10 +39,10 @@ impl Run {
     /// The copy is deleted, so that a later command needs the same input again.
     fn about_input(&self, error: Error) -> Error {
         let error = self.screen.names.in_error(error);
-        match error.hint().is_some_and(|hint| hint.contains("--salvage")) {
-            true => error.with_hint("use an undamaged copy, or save what is intact: pass the same input to `elysiactl col verify - --salvage <DEST>`"),
-            false => error,
+        if error.can_be_salvaged() {
+            return error.with_hint("use an undamaged copy, or save what is intact: pass the same input to `elysiactl col verify - --salvage <DEST>`");
         }
+        error
     }
 
     /// Copies the archive on standard input into the state directory.

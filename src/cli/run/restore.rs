@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use super::super::args::restore::RestoreArgs;
 use super::super::config::Purpose;
 use super::super::protect::refuse_protected;
-use super::connect::Connected;
-use super::several::Several;
+use super::request::Connections;
 use super::{Done, Run, jobs};
+use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::{Archive, Reading};
-use crate::commands::{self, Outcome, Reshape, RestoreRequest, Session};
+use crate::commands::request::LeftOut;
+use crate::commands::{self, Reshape, RestoreOperation, Session};
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames};
 use crate::storage::{hurried, read_small};
@@ -37,18 +38,18 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 
 async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let args = &with_paths(run, args).await?;
-    let mut connected = run.connect(if args.merge {
+    let purpose = if args.merge {
         Purpose::Destroy
     } else {
         Purpose::Write
-    })?;
-    connected.connection.allow_degraded = args.tuning.allow_degraded;
+    };
+    let ends = Connections::to(run.connect(purpose)?);
     let mut session = run.session(&args.tuning, &args.resume)?;
     run.look_first(
         &mut session,
         args.force || !args.merge || args.resume.resume,
     );
-    let (mut all, mut requests) = (Several::default(), Vec::new());
+    let (mut left_out, mut requests) = (Vec::new(), Vec::new());
     let (mut files, mut archived) = (Vec::new(), Vec::new());
     for file in &args.files {
         files.extend(Archive::all_at(Path::new(file), &hurried())?);
@@ -56,7 +57,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     check_one_name(args, &files)?;
     for file in &files {
         let file = &file.display().to_string();
-        match request(&session, args, file, &connected) {
+        match options(&session, args, file, &ends.main.protect) {
             Ok((name, request)) => {
                 archived.push(name);
                 requests.push(request);
@@ -69,10 +70,8 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
                     .with_kept("nothing was written, because collections are renamed together"));
             }
             // The other archives do not need this one, or are refused because it is missing.
-            Err(error) if files.len() > 1 => {
-                if !all.add(run, file, Err(error), false) {
-                    return Ok(all.done());
-                }
+            Err(error) if files.len() > 1 && error.kind() != Kind::Interrupted => {
+                left_out.push(LeftOut::of(file, &error));
             }
             Err(error) => return Err(error),
         }
@@ -82,25 +81,24 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         rename_in_schemas(&archived, &mut requests)?;
     } else if !requests.is_empty() {
         // Those that refer to a collection whose archive cannot be read.
-        let waiting = commands::without_targets(&session, &requests).await?;
+        let server = ends.servers().main;
+        let waiting = RestoreOperation::open(&session, &server, requests.clone())?
+            .without_targets()
+            .await?;
         let places: BTreeSet<usize> = waiting.iter().map(|(place, _)| *place).collect();
         for (place, error) in waiting {
             let file = requests[place].archive.display().to_string();
-            all.add(run, &file, Err(error), false);
+            left_out.push(LeftOut::of(&file, &error));
         }
         let mut place = 0..;
         requests.retain(|_| place.next().is_none_or(|place| !places.contains(&place)));
     }
-    if requests.is_empty() {
-        return Ok(all.done());
-    }
-    commands::put_in_order(&mut requests)?;
-    let outcome = match run.is_dry_run() {
-        true => commands::restore_group(&session, &requests).await,
-        false => ask_and_restore(run, args, &session, requests, &connected.protect).await,
-    };
-    all.add(run, &args.files.join("`, `"), outcome, true);
-    Ok(all.done())
+    // The order in which the archives are named is no part of the job.
+    commands::sort_by_path(&mut requests, |options| &options.archive)?;
+    let mut request =
+        Request::restore(requests).limits(run.limits(&args.tuning, Limits::default()));
+    (request.is_forced, request.left_out) = (args.force, left_out);
+    run.carry_out(&session, &ends, request).await
 }
 
 /// The same arguments with the paths of archives that are named in another way.
@@ -118,18 +116,18 @@ async fn with_paths(run: &Run, args: &RestoreArgs) -> Result<RestoreArgs> {
 }
 
 /// The name of the archived collection, and what is asked for.
-fn request(
+fn options(
     session: &Session,
     args: &RestoreArgs,
     file: &str,
-    connected: &Connected,
-) -> Result<(CollectionName, RestoreRequest)> {
+    protect: &[String],
+) -> Result<(CollectionName, RestoreOptions)> {
     let definitions = match &args.schema {
         Some(file) => commands::definitions_in(session, file)?,
         None => Vec::new(),
     };
     let reading = reading(args, definitions.clone())?;
-    let archive = Archive::open_as_told(Path::new(file), &hurried(), &reading)?;
+    let archive = Archive::open_as_told(Path::new(file), &session.context().policy, &reading)?;
     let archived = archive.header().collection.clone();
     let schema =
         (!definitions.is_empty()).then(|| Definition::choose(definitions, Some(&archived)));
@@ -152,14 +150,9 @@ fn request(
     }
     let name = new_name(args, &archived)?;
     if args.merge {
-        refuse_protected(
-            name.as_ref().unwrap_or(&archived).as_str(),
-            &connected.protect,
-        )?;
+        refuse_protected(name.as_ref().unwrap_or(&archived).as_str(), protect)?;
     }
-    let request = RestoreRequest {
-        connection: connected.connection.clone(),
-        archive: PathBuf::from(file),
+    let request = RestoreOptions {
         name,
         skip_data: args.skip_data,
         verify: args.verify,
@@ -173,7 +166,8 @@ fn request(
         force_schema: args.force_schema,
         reshape: reshape(args, schema.transpose()?)?,
         reading,
-        retry: None,
+        opened: Some(archive),
+        ..RestoreOptions::new(file)
     };
     Ok((archived, request))
 }
@@ -194,7 +188,7 @@ fn check_one_name(args: &RestoreArgs, files: &[PathBuf]) -> Result<()> {
 }
 
 /// Lets the definitions of `--schema` refer to the new names of the group.
-fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreRequest]) -> Result<()> {
+fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions]) -> Result<()> {
     if requests.len() == 1 || requests.iter().all(|it| it.reshape.schema.is_none()) {
         return Ok(());
     }
@@ -233,53 +227,6 @@ fn is_name(typed: &str, name: &CollectionName) -> bool {
     CollectionName::parse(typed).is_ok_and(|typed| typed == *name)
 }
 
-/// Asks before it deletes a partly restored collection or writes to a collection with data, but not for a job that
-/// continues with its own collection.
-async fn ask_and_restore(
-    run: &Run,
-    args: &RestoreArgs,
-    session: &Session,
-    mut requests: Vec<RestoreRequest>,
-    protect: &[String],
-) -> Result<Outcome> {
-    let mut questions = Vec::new();
-    if args.resume.restart {
-        questions.extend(commands::restart_questions(session, &requests).await?);
-    }
-    if args.merge {
-        questions.extend(commands::merge_questions(session, &requests).await?);
-    }
-    for (plan, name) in questions {
-        let plan = run.screen.with_origin(&plan);
-        run.confirm(session, &plan, name.as_str(), args.force, protect)
-            .await?;
-    }
-    if !args.foreign.flat && run.can_ask() {
-        let questions = commands::flat_questions(session, &requests).await?;
-        let is_asked = !questions.is_empty();
-        for (plan, question) in questions {
-            let plan = run.screen.with_origin(&plan);
-            run.agree(session, &plan, &format!("{question}."), "--flat")
-                .await?;
-        }
-        requests
-            .iter_mut()
-            .for_each(|request| request.reading.flat |= is_asked);
-    }
-    if !args.revectorize {
-        for (plan, cost) in commands::vectorize_questions(session, &requests).await? {
-            let plan = run.screen.with_origin(&plan);
-            run.agree(session, &plan, &format!("{cost}."), "--revectorize")
-                .await?;
-        }
-        // The user has confirmed, or there was nothing to confirm.
-        requests
-            .iter_mut()
-            .for_each(|request| request.revectorize = true);
-    }
-    commands::restore_group(session, &requests).await
-}
-
 /// How a file of another program is to be read.
 fn reading(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> {
     let renames = args.renames().into_iter();
@@ -313,16 +260,14 @@ pub(super) fn read_patch(file: &Path) -> Result<serde_json::Value> {
     let patch: serde_json::Value = serde_json::from_slice(&text).map_err(|cause| {
         Error::new(Kind::Usage, format!("`{}` is not JSON", file.display())).with_cause(cause)
     })?;
-    match patch.is_object() {
-        true => Ok(patch),
-        false => Err(Error::new(
-            Kind::Usage,
-            format!(
-                "`{}` is not a JSON merge patch: it must be an object",
-                file.display()
-            ),
-        )),
+    if !patch.is_object() {
+        let message = format!(
+            "`{}` is not a JSON merge patch: it must be an object",
+            file.display()
+        );
+        return Err(Error::new(Kind::Usage, message));
     }
+    Ok(patch)
 }
 
 fn new_name(args: &RestoreArgs, archived: &CollectionName) -> Result<Option<CollectionName>> {

@@ -20,7 +20,7 @@ use crate::cli::render::{clean, print_archive, render_error, render_plan};
 use crate::cli::report::Recorder;
 use crate::error::{Error, Result};
 use crate::event::{Event, Plan, Reporter};
-use crate::job::JobId;
+use crate::job::{JobId, Summary};
 use crate::journal::StateDir;
 use crate::sync::Mutex;
 use names::Names;
@@ -309,6 +309,17 @@ impl Reporter for Screen {
                 }
             }
             Event::Note(message) => self.tell(&Event::Note(&self.names.in_text(message))),
+            Event::Finished { job, summary } => {
+                let notes = summary
+                    .notes
+                    .iter()
+                    .map(|note| self.names.in_text(note).into_owned());
+                let summary = &Summary {
+                    notes: notes.collect(),
+                    ..**summary
+                };
+                self.tell(&Event::Finished { job, summary });
+            }
             event => self.tell(event),
         }
     }

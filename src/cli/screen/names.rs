@@ -1,6 +1,9 @@
-//! What a user calls a file that has another path during a run, such as standard input.
+//! What a user calls a file that has another path during a run, such as standard input; and the state directory
+//! in the commands that messages print.
 
 use std::borrow::Cow;
+use std::path::Path;
+use std::sync::OnceLock;
 
 use serde_json::Value;
 
@@ -10,21 +13,53 @@ use crate::sync::Mutex;
 
 /// Names that are printed instead of paths.
 #[derive(Default)]
-pub struct Names(Mutex<Vec<(String, String)>>);
+pub struct Names {
+    paths: Mutex<Vec<(String, String)>>,
+    /// The flag with the state directory, quoted for a shell.
+    state_dir: OnceLock<String>,
+}
+
+/// How the printed commands begin that need the state directory.
+const ABOUT_JOBS: [&str; 2] = ["elysiactl jobs ", "elysiactl col restore --retry-rejects "];
 
 impl Names {
     /// Prints `name` instead of `path` from now on.
     pub fn add(&self, path: &str, name: &str) {
-        let mut names = self.0.lock();
+        let mut names = self.paths.lock();
         // Paths stand in backticks, names do not.
         names.push((format!("`{path}`"), name.to_owned()));
         names.push((path.to_owned(), name.to_owned()));
     }
 
+    /// Adds this state directory to printed commands from now on, so that they work in any folder and any shell.
+    pub(crate) fn set_state_dir(&self, path: &Path) {
+        let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        if let Ok(quoted) = shlex::try_quote(&path.to_string_lossy()) {
+            self.state_dir
+                .get_or_init(|| format!(" --state-dir {quoted}"));
+        }
+    }
+
+    /// Completes the commands between backticks.
+    fn with_state_dir(&self, text: &str) -> Option<String> {
+        let flag = self
+            .state_dir
+            .get()
+            .filter(|_| text.contains("`elysiactl "))?;
+        let complete = |span: &str| {
+            let is_about_jobs = ABOUT_JOBS.iter().any(|start| span.starts_with(start));
+            let needs_flag = is_about_jobs && !span.contains(" --state-dir ");
+            [span, if needs_flag { flag } else { "" }].concat()
+        };
+        Some(text.split('`').map(complete).collect::<Vec<_>>().join("`"))
+    }
+
     /// A text with the names.
     pub fn in_text<'a>(&self, text: &'a str) -> Cow<'a, str> {
-        let mut text = Cow::Borrowed(text);
-        for (path, name) in &*self.0.lock() {
+        let mut text = self
+            .with_state_dir(text)
+            .map_or(Cow::Borrowed(text), Cow::Owned);
+        for (path, name) in &*self.paths.lock() {
             if text.contains(path) {
                 text = Cow::Owned(text.replace(path, name));
             }

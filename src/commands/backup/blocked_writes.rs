@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::backup::BackupRequest;
 use crate::commands::backup::job::Backup;
+use crate::commands::backup::{BackupOptions, BlockedUntil};
 use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::WriteBlock;
 use crate::commands::session::Session;
@@ -23,15 +23,6 @@ use crate::model::Tenant;
 use crate::weaviate::{Client, CollectionSource, ShardStatus, reports_refused_batches};
 use watch::{UNBLOCKED, Watch, Watched};
 
-/// Until when a backup blocks writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BlockedUntil {
-    /// Until the collection is read, and at most for this time in each run.
-    Read(Option<Duration>),
-    /// Until the collection is cleared after the backup.
-    Cleared,
-}
-
 /// In the job's state once the collection is read: why some writes may have been accepted; empty if none were.
 const READ: Note<String> = Note::named("read while blocked");
 
@@ -39,7 +30,7 @@ const READ: Note<String> = Note::named("read while blocked");
 const LIMIT: Note<humantime::Duration> = Note::named("block writes at most");
 
 /// Records the time limit for runs that only know the job.
-pub(super) fn note_limit(request: &BackupRequest, state: &mut State) {
+pub(super) fn note_limit(request: &BackupOptions, state: &mut State) {
     if let Some(limit) = request.block_limit() {
         LIMIT.set(state, &limit.into());
     }
@@ -50,7 +41,7 @@ pub(super) fn limit_of(state: &State) -> Result<Option<Duration>> {
     Ok(LIMIT.of(state)?.map(Into::into))
 }
 
-impl BackupRequest {
+impl BackupOptions {
     fn block_limit(&self) -> Option<Duration> {
         match self.block_writes {
             Some(BlockedUntil::Read(limit)) => limit,
@@ -144,7 +135,7 @@ impl Backup<'_> {
 }
 
 /// True if the job can continue only with a collection that was blocked all the time.
-pub(super) fn needs_block(request: &BackupRequest, state: &State) -> bool {
+pub(super) fn needs_block(request: &BackupOptions, state: &State) -> bool {
     match request.block_writes {
         None => false,
         Some(BlockedUntil::Read(_)) => !READ.is_in(state),
@@ -155,7 +146,7 @@ pub(super) fn needs_block(request: &BackupRequest, state: &State) -> bool {
 /// True if the collection still refuses all writes.
 pub(super) async fn is_still_blocked(
     session: &Session,
-    request: &BackupRequest,
+    request: &BackupOptions,
     client: &Client,
     folder: &JobFolder,
 ) -> Result<bool> {
@@ -173,7 +164,7 @@ pub(super) async fn is_still_blocked(
 /// Adds to the plan how long writes will be refused. Refuses a server that would lose some of them.
 pub(super) async fn describe(
     session: &Session,
-    request: &BackupRequest,
+    request: &BackupOptions,
     (client, version): (&Arc<Client>, &str),
     seen: &Seen,
     plan: &mut Plan,

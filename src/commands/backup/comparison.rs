@@ -78,7 +78,7 @@ impl Backup<'_> {
             tenants: self.seen.to_activate.clone(),
             folder: self.folder.clone(),
         };
-        let connection = &self.request.connection;
+        let connection = &self.server.connection;
         verify_backup(self.session, archive, connection, since, to_activate).await
     }
 

@@ -74,7 +74,7 @@ impl Backup<'_> {
             at_end.counted,
         ];
         let is_complete = at_end.uncounted == 0 && counts.iter().all(|count| *count == counts[0]);
-        if !self.request.with_data || is_complete {
+        if self.request.schema_only || is_complete {
             return Ok(Compared::default());
         }
         let has_changed = counts[1] != counts[2] || !self.selection.selects_objects();
@@ -166,7 +166,7 @@ impl Backup<'_> {
     /// Offloaded tenants, which cannot be in the archive.
     pub(super) fn offloaded(&self) -> Option<String> {
         let names = &self.seen.offloaded;
-        (self.request.with_data && !names.is_empty()).then(|| {
+        (!self.request.schema_only && !names.is_empty()).then(|| {
             format!(
                 "not in the archive: {}, which cannot be read: {}",
                 counted(names.len() as u64, "offloaded tenant"),

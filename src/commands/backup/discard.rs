@@ -1,14 +1,22 @@
 //! Removes a backup job together with its unfinished archive.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::commands::backup::lease;
+use crate::commands::backup::request::is_piped;
+use crate::commands::identity::check_address;
+use crate::commands::obligations;
+use crate::commands::server::Server;
+use crate::commands::session::cancel::forget;
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::{Session, is_published};
 use crate::error::Result;
 use crate::event::Event;
 use crate::journal::{JobFolder, State};
+use crate::model::CollectionName;
 use crate::storage::{self, Staging, hurried};
+use crate::weaviate::Role;
 
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
 pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
@@ -31,5 +39,48 @@ pub(super) fn discard_loudly(session: &Session, folder: JobFolder, state: &State
     };
     let note = format!("job {}{what}", state.job);
     session.reporter.event(&Event::Note(&note));
+    Ok(())
+}
+
+/// Cancels an unfinished backup: deactivates tenants and deletes the unfinished archive.
+pub(in crate::commands) async fn cancel(
+    session: &Session,
+    server: &Server,
+    folder: JobFolder,
+) -> Result<()> {
+    let state = &folder.state()?;
+    if !folder.obligations()?.is_empty() {
+        let client = server.client(Role::Target)?;
+        check_address(session, state, &client)?;
+        obligations::put_back(session, (&folder, state), &client).await?;
+    }
+    forget(Arc::new(folder), state, |folder| {
+        discard_loudly(session, folder, state)
+    })
+}
+
+/// Cancels killed backups of a collection to a pipe. Nobody can resume them, and they may still block writes.
+pub(super) async fn cancel_killed_pipes(
+    session: &Session,
+    server: &Server,
+    name: &CollectionName,
+) -> Result<()> {
+    let client = server.client(Role::Source)?;
+    let stopped = session
+        .state
+        .jobs()?
+        .into_iter()
+        .filter(|job| !job.is_running);
+    for state in stopped.filter_map(|job| job.state.ok()) {
+        let is_same = state.collection() == name.as_str()
+            && state.address.as_deref() == Some(client.address());
+        if is_same && is_piped(&state) && !state.is_done {
+            let cancelled =
+                async { cancel(session, server, session.state.open_job(&state.job)?).await };
+            if let Err(error) = cancelled.await {
+                session.warn(&format!("job {} is kept: {error}", state.job));
+            }
+        }
+    }
     Ok(())
 }

@@ -50,7 +50,7 @@ impl Backup<'_> {
             "all possible names for the archive are taken in the folder of `{}`",
             path.display()
         );
-        Err(Error::new(Kind::Mismatch, message).with_hint("choose another folder with --output"))
+        Err(Error::new(Kind::Mismatch, message).with_hint("choose another folder"))
     }
 
     /// The definition at the start of the job.
@@ -67,7 +67,7 @@ impl Backup<'_> {
 
     fn header(&self, started: Timestamp) -> Result<Header> {
         let definition = self.definition_at_start()?;
-        let contents = if self.request.with_data {
+        let contents = if !self.request.schema_only {
             Contents::Full
         } else {
             Contents::SchemaOnly
@@ -76,7 +76,7 @@ impl Backup<'_> {
         header.weaviate_version = SERVER_VERSION.of(&self.state)?.unwrap_or_default();
         let total = self.state.total;
         header.batch_size = engine::usual_batch(&self.state.spec.tuning, total);
-        if !self.request.with_data {
+        if self.request.schema_only {
             header.object_count = self.seen.count;
         }
         header.options.tenants = self.request.tenants.clone();
@@ -85,7 +85,7 @@ impl Backup<'_> {
         header.options.filter = self.request.subset.filter.clone();
         header.options.ids = self.request.subset.ids_words();
         header.options.properties = self.request.subset.properties.clone();
-        header.options.vectors = self.request.with_vectors;
+        header.options.vectors = !self.request.skip_vectors;
         header.options.group = self
             .request
             .group

@@ -1,10 +1,10 @@
 //! `col backup`: writes a collection to an archive.
 
 mod blocked_writes;
-mod claim;
 mod comparison;
 mod completeness;
 mod discard;
+mod earlier;
 mod facts;
 mod header;
 mod job;
@@ -15,39 +15,34 @@ mod request;
 mod stream;
 mod verb;
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU32;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use claim::{Earlier, claim, look_for_earlier};
-
-use super::identity::{Guard, warn_of_unfinished_writers};
-use super::session::notes::{ARCHIVE, RESUMED};
-use super::session::{Claimed, Outcome, Session, is_published};
-use crate::archive::Format;
-use crate::commands::lookup;
-use crate::commands::lookup::Found;
-use crate::commands::pipes::Delivery;
-use crate::commands::session::Running;
-use crate::commands::source::{Inactive, Reads, Seen};
-use crate::commands::subset::Subset;
-use crate::commands::verify::stage;
+use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
+use super::identity::{Guard, check_address, warn_of_unfinished_writers};
+use super::lookup::{self, Found};
+use super::request::{BackupOptions, BlockedUntil, Work};
+use super::server::Server;
+use super::session::notes::{ARCHIVE, RESUMED, SERVER_TIME};
+use super::session::{Claimed, Outcome, Running, Session, Unfinished, is_published};
+use super::source::{Reads, Seen};
+use super::verify::stage;
 use crate::error::{Error, Kind, Result};
-use crate::format::Codec;
-use crate::journal::{Flag, JobFolder, Note, State};
-use crate::model::CollectionName;
+use crate::job::Identity;
+use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::pipe::Selection;
 use crate::storage::{self, Storage};
-use crate::weaviate::{Client, Connection, Role};
-pub use blocked_writes::BlockedUntil;
+use crate::weaviate::{Client, Role};
+pub(super) use discard::cancel;
 use discard::discard;
 use job::Backup;
 use lease::{Lease, LeaseRequest};
-pub(super) use next_backup::Follow;
+pub(super) use next_backup::{Follow, is_recent};
 use plan::{describe_size, plan};
-use request::identity;
-pub use request::{Labels, put_beside_archive};
-pub(super) use request::{cancel, resume};
+pub use request::put_beside_archive;
+pub(super) use request::{identity, is_piped, with_noted_wishes};
 
 /// The number of missed objects; the next run reads all objects again.
 const LACKING: Note<u64> = Note::named("lacking");
@@ -66,258 +61,320 @@ pub fn kept_after(state: &State) -> Result<Option<NonZeroU32>> {
     KEEP_LAST.of(state)
 }
 
-/// What `col backup` was asked for, for one collection.
-#[derive(Clone, Debug)]
-pub struct BackupRequest {
-    /// The server.
-    pub connection: Connection,
-    /// The name of the collection.
-    pub collection: CollectionName,
-    /// The collections that are backed up by the same command, including itself. Each is a job of its own.
-    pub group: Vec<CollectionName>,
-    /// The folder for the archive; created if missing.
-    pub destination: PathBuf,
-    /// The layout.
-    pub format: Format,
-    /// The compression.
-    pub codec: Codec,
-    /// False to back up only the definition.
-    pub with_data: bool,
-    /// True to check the finished archive for damage and compare it with the collection.
-    pub verify: bool,
-    /// False to leave vectors out.
-    pub with_vectors: bool,
-    /// The selected tenants; empty means all.
-    pub tenants: Vec<String>,
-    /// What happens to selected tenants that are inactive.
-    pub inactive: Inactive,
-    /// The selected objects and properties.
-    pub subset: Subset,
-    /// Whether the group of the archive's files may read them.
-    pub is_group_readable: bool,
-    /// What the user says about the archive.
-    pub labels: Labels,
-    /// Set to block writes while the collection is read.
-    pub block_writes: Option<BlockedUntil>,
-    /// Who gets the archive as a stream. The destination is then only a folder for working files.
-    pub delivery: Option<Delivery>,
-    /// The number of archives that the caller keeps after the backup. The job records it for a resume.
-    pub keep_last: Option<NonZeroU32>,
-}
-
-impl BackupRequest {
+impl BackupOptions {
     fn reads(&self) -> Reads<'_> {
         Reads {
             collection: &self.collection,
             tenants: &self.tenants,
             inactive: self.inactive,
-            with_data: self.with_data,
-            with_vectors: self.with_vectors,
+            with_data: !self.schema_only,
+            with_vectors: !self.skip_vectors,
+        }
+    }
+
+    /// The storage whose root is the destination.
+    pub(super) fn storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
+        let policy = session.context().policy;
+        if self.is_group_readable {
+            storage::open_for_group(&self.destination, &policy)
+        } else {
+            storage::open(&self.destination, &policy)
         }
     }
 }
 
-/// Backs up one collection. The outcome has the path of the archive, which appears there only when it is complete.
-pub async fn backup(session: &Session, request: &BackupRequest) -> Result<Outcome> {
-    backup_and_follow(session, request, Follow::IfOld).await
-}
-
-/// Like [`backup`], with a `storage` whose root is the destination of the request.
-pub async fn backup_into(
-    session: &Session,
-    request: &BackupRequest,
-    storage: Arc<dyn Storage>,
-) -> Result<Outcome> {
-    run(session, request, storage, Follow::IfOld).await
-}
-
-/// Like [`backup`], followed by a second backup if `follow` says so.
-pub(super) async fn backup_and_follow(
-    session: &Session,
-    request: &BackupRequest,
-    follow: Follow,
-) -> Result<Outcome> {
-    let open = match request.is_group_readable {
-        true => storage::open_for_group,
-        false => storage::open,
-    };
-    let storage = open(&request.destination, &session.context().policy)?;
-    run(session, request, storage, follow).await
-}
-
-fn run<'a>(
-    session: &'a Session,
-    request: &'a BackupRequest,
+/// Backs up one collection into `storage`. The outcome has the path of the archive, which appears there only when it is
+/// complete. A second backup follows if `follow` says so.
+pub(super) fn back_up<'a>(
+    driver: &'a Driver<'a>,
+    server: &'a Server,
+    request: &'a BackupOptions,
     storage: Arc<dyn Storage>,
     follow: Follow,
 ) -> Running<'a, Outcome> {
-    Box::pin(run_until_complete(session, request, storage, follow))
-}
-
-async fn run_until_complete(
-    session: &Session,
-    request: &BackupRequest,
-    storage: Arc<dyn Storage>,
-    follow: Follow,
-) -> Result<Outcome> {
-    let mut ended = run_one(session, request, storage.clone(), follow).await?;
-    if matches!(ended, Ended::Lacking(_)) {
-        let session = session.resuming();
-        ended = run_one(&session, request, storage.clone(), Follow::Never).await?;
-    }
-    let (outcome, is_followed) = ended.outcome()?;
-    if !is_followed {
-        return Ok(outcome);
-    }
-    let next = run_one(session, request, storage, Follow::Never).await?;
-    let (next, _) = next.outcome()?;
-    Ok(match follow {
-        // Only the archive of the current state counts.
-        Follow::Always => next,
-        Follow::IfOld | Follow::Never => next.after(outcome),
+    let operation = move |follow| {
+        Ok::<_, Error>(BackupOperation {
+            session: driver.session,
+            server,
+            request,
+            client: server.client(Role::Source)?,
+            storage: storage.clone(),
+            identity: identity(request)?,
+            destination_flag: driver
+                .step_of
+                .as_ref()
+                .map_or("--output", |_| "--backup-to"),
+            follow,
+            sequel: None,
+        })
+    };
+    Box::pin(async move {
+        if request.delivery.is_some() && !driver.session.is_dry_run {
+            discard::cancel_killed_pipes(driver.session, server, &request.collection).await?;
+        }
+        let mut first = operation(follow)?;
+        let outcome = driver.drive(&mut first).await;
+        let Some(sequel) = first.sequel else {
+            return outcome;
+        };
+        let resuming = Driver {
+            unfinished: Unfinished::Resume,
+            ..driver.clone()
+        };
+        let next = resuming.drive(&mut operation(Follow::Never)?).await?;
+        Ok(match (sequel, follow) {
+            (Sequel::NewBackup, Follow::IfOld) => next.after(outcome?),
+            // Only the archive of the current state counts.
+            _ => next,
+        })
     })
 }
 
-/// How a job ended.
-enum Ended {
-    /// True if another job follows.
-    Done(Outcome, bool),
-    /// Objects were missing for the first time; the next run reads all objects again.
-    Lacking(Error),
+/// Why a second job follows in the same run.
+#[derive(Clone, Copy)]
+enum Sequel {
+    /// Objects were missing for the first time; the next job reads all of them again.
+    ReadAgain,
+    /// The job has only finished the comparison of an earlier archive.
+    NewBackup,
 }
 
-impl Ended {
-    fn outcome(self) -> Result<(Outcome, bool)> {
-        match self {
-            Ended::Done(outcome, is_followed) => Ok((outcome, is_followed)),
-            Ended::Lacking(error) => Err(error),
-        }
-    }
-}
-
-async fn run_one(
-    session: &Session,
-    request: &BackupRequest,
+struct BackupOperation<'a> {
+    session: &'a Session,
+    server: &'a Server,
+    request: &'a BackupOptions,
+    client: Arc<Client>,
     storage: Arc<dyn Storage>,
+    identity: Identity,
+    /// The flag that names the destination.
+    destination_flag: &'static str,
     follow: Follow,
-) -> Result<Ended> {
-    let client = Arc::new(Client::new(&request.connection, Role::Source)?);
-    let identity = identity(request)?;
-    let _claim = session.claim(&identity)?;
-    if request.delivery.is_some() && !session.is_dry_run {
-        Box::pin(request::cancel_killed_pipes(session, request, &client)).await?;
+    sequel: Option<Sequel>,
+}
+
+struct BackupPlan {
+    /// With the selected properties only.
+    found: Found,
+    seen: Seen,
+    selection: Selection,
+    /// True if the job replaces one that missed some objects.
+    reads_again: bool,
+}
+
+impl Operation for BackupOperation<'_> {
+    type Plan = BackupPlan;
+
+    fn key(&self) -> &Identity {
+        &self.identity
     }
-    let earlier = Box::pin(look_for_earlier(session, request, &identity, &client)).await?;
-    let found = lookup::find_to_move(session, &client, &request.collection).await?;
-    warn_of_unfinished_writers(session, &client, &request.collection).await?;
-    let selection = request.subset.selection(&found.definition)?;
-    let activated = earlier.as_ref().map(Earlier::activated).unwrap_or_default();
-    let seen = Seen::look(session, &client, &found, request.reads(), &activated).await?;
-    let found = Found {
-        definition: request.subset.narrow(found.definition)?,
-        ..found
-    };
-    let server = (&client, found.version.as_str());
-    if session.is_dry_run {
-        let (name, all) = (&request.collection, Selection::default());
-        let counted = if request.with_data { &selection } else { &all };
-        let selected = seen
-            .count_selected(session, (&client, name), counted)
+
+    fn check_addresses(&self, job: &State) -> Result<()> {
+        check_address(self.session, job, &self.client)
+    }
+
+    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+        self.decide_on(earlier).await
+    }
+
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<BackupPlan> {
+        let (session, request, client) = (self.session, self.request, &self.client);
+        let found = lookup::find_to_move(session, client, &request.collection).await?;
+        warn_of_unfinished_writers(session, client, &request.collection).await?;
+        let selection = request.subset.selection(&found.definition)?;
+        let (mut activated, mut reads_again) = (BTreeSet::new(), false);
+        if let Some(earlier) = earlier.filter(|it| !it.is_refused() && !session.is_dry_run) {
+            activated = earlier.activated(&request.collection)?;
+            reads_again = self.is_read_again(earlier)?;
+        }
+        Ok(BackupPlan {
+            seen: Seen::look(session, client, &found, request.reads(), &activated).await?,
+            found: Found {
+                definition: request.subset.narrow(found.definition)?,
+                ..found
+            },
+            selection,
+            reads_again,
+        })
+    }
+
+    async fn dry_run(&self, planned: &BackupPlan, _: Option<&Earlier>) -> Result<()> {
+        let (session, request, client) = (self.session, self.request, &self.client);
+        let BackupPlan {
+            found,
+            seen,
+            selection,
+            ..
+        } = planned;
+        let mut selected = None;
+        if !request.schema_only {
+            let collection = (client, &request.collection);
+            selected = seen.count_selected(session, collection, selection).await?;
+        }
+        let mut plan = plan(request, client, found, (seen, selected));
+        blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
             .await?;
-        let mut plan = plan(request, &client, &found, (&seen, selected));
-        blocked_writes::describe(session, request, server, &seen, &mut plan).await?;
         let sampled = (selected, selection.of_each_object());
-        describe_size(session, request, (&client, &seen), sampled, &mut plan).await;
+        describe_size(session, request, (client, seen), sampled, &mut plan).await;
         session.show_plan(&plan);
-        check_destination(storage.check_permitted())?;
-        session.check_unfinished(&identity, &client)?;
-        return Ok(Ended::Done(Outcome::default(), false));
+        check_destination(self.storage.check_permitted(), self.destination_flag)
     }
-    let mut plan = plan(request, &client, &found, (&seen, None));
-    blocked_writes::describe(session, request, server, &seen, &mut plan).await?;
-    session.show_plan(&plan);
-    if let Some(warning) = check_destination(storage.check_writable())? {
-        session.warn(&warning);
+
+    async fn check(&mut self, planned: &BackupPlan, _: Option<&Earlier>) -> Result<()> {
+        let (session, request, client) = (self.session, self.request, &self.client);
+        let BackupPlan { found, seen, .. } = planned;
+        let mut plan = plan(request, client, found, (seen, None));
+        blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
+            .await?;
+        session.show_plan(&plan);
+        let writable = self.storage.check_writable();
+        if let Some(warning) = check_destination(writable, self.destination_flag)? {
+            session.warn(&warning);
+        }
+        let lease = LeaseRequest {
+            session,
+            storage: &self.storage,
+            collection: &request.collection,
+        };
+        lease.clear().await
     }
-    let lease_request = LeaseRequest {
-        session,
-        storage: &storage,
-        collection: &request.collection,
-    };
-    lease_request.clear().await?;
-    let claimed = Box::pin(claim(
-        &lease_request,
-        request,
-        identity,
-        &client,
-        (&found, &seen),
-        earlier,
-    ))
-    .await?;
-    let before = claimed.state.clone();
-    let is_followed = follow.is_due(session, &before)?;
-    let (claimed, lease) = take_lease(session, &storage, request, claimed).await?;
-    let guard = Arc::new(Guard::new(
-        client.clone(),
-        request.collection.clone(),
-        claimed.folder.clone(),
-        &claimed.state,
-    )?);
-    guard.trust()?;
-    let verb = Backup {
-        guard,
-        storage: storage.clone(),
-        lease,
-        folder: claimed.folder.clone(),
-        state: claimed.state.clone(),
-        resumed: RESUMED.of(&claimed.state)?.unwrap_or(0),
-        request: request.clone(),
-        client,
-        seen,
-        selection,
-        unselected: Arc::default(),
-        stream: OnceLock::new(),
-        session,
-    };
-    let outcome = session
-        .run(&verb, claimed, request.collection.as_str())
-        .await;
-    verb.put_tenants_back(&outcome).await?;
-    if let Ok(summary) = &outcome {
-        verb.complete_report(summary)?;
-        verb.put_papers_beside()?;
-        verb.record(summary)?;
+
+    async fn recognise(&self, plan: &BackupPlan, earlier: &Earlier) -> Result<Fate> {
+        let state = &earlier.state;
+        if earlier::was_swept(&*self.storage, state)? {
+            return Ok(Fate::Replaced(Some(format!(
+                "another run deleted the unfinished archive of job {}; the backup starts over",
+                state.job
+            ))));
+        }
+        if !is_published(state) {
+            plan.seen.check_selection(state)?;
+        }
+        let note = |state: &mut State| request::note_wishes(self.request, state);
+        earlier.folder.update_state(note)?;
+        Ok(Fate::Continues)
     }
-    let Backup {
-        lease,
-        folder,
-        guard,
-        ..
-    } = verb;
-    // The guard holds a reference to the folder.
-    drop(guard);
-    let outcome = match outcome {
-        Err(_) if lease.is_lost() => Err(lease.lost()),
-        outcome => outcome,
-    };
-    // If the run failed, its error is returned instead of this one.
-    let ended = lease.end(outcome.is_ok());
-    let summary = match outcome {
-        Ok(summary) => summary,
-        Err(error) if is_lacking(&folder, &error)? => return Ok(Ended::Lacking(error)),
-        Err(error) if request.delivery.is_some() => return Err(close_failed(&folder, error)?),
-        Err(error) => return Err(session.forget_refused(folder, error, discard)),
-    };
-    ended?;
-    if is_published(&before) {
-        next_backup::say(session, &before, is_followed);
+
+    /// What could not be undone because the collection was not identified is left to the new job.
+    async fn make_room(
+        &self,
+        _: &mut BackupPlan,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Obligation>> {
+        earlier.map_or(Ok(Vec::new()), |it| it.folder.obligations())
     }
-    let outcome = Outcome {
-        archive: Some(storage.path(&archive_name(&folder)?)),
-        unarchived: stage::unarchived(&folder)?,
-        ..Outcome::from(summary)
-    };
-    Ok(Ended::Done(outcome, is_followed))
+
+    fn discard(&self, folder: JobFolder, state: &State) -> Result<()> {
+        discard::discard_loudly(self.session, folder, state)
+    }
+
+    fn work(&self) -> Work {
+        Work::Backup(vec![self.request.clone()])
+    }
+
+    async fn begin(&self, plan: &mut BackupPlan, new: NewJob<'_>) -> Result<Claimed> {
+        let (request, client) = (self.request, &self.client);
+        let BackupPlan {
+            found,
+            seen,
+            reads_again,
+            ..
+        } = &*plan;
+        let marks = seen
+            .marks(self.session, &request.collection, client)
+            .await?;
+        let fill = |folder: &JobFolder| {
+            marks.save(folder)?;
+            // Every run must create the same header, even if the server's answers change.
+            folder.save_definition(found.definition.text())
+        };
+        new.create(self.identity.clone(), fill, |state| {
+            state.incarnation = Some(seen.incarnation.shards.clone());
+            seen.note_selection(state);
+            request::note_wishes(request, state);
+            if *reads_again {
+                READ_AGAIN.set(state);
+            }
+            let total = if request.schema_only { 0 } else { seen.count };
+            // The number of selected objects and of those in inactive tenants is unknown.
+            let is_known = seen.to_activate.is_empty() && !request.subset.selects_objects();
+            state.total = Some(total).filter(|_| is_known);
+            state.address = Some(client.address().to_owned());
+            CLUSTER.set(state, &client.address().to_owned());
+            SERVER_VERSION.set(state, &found.version);
+            if let Some(time) = seen.server_time {
+                SERVER_TIME.set(state, &time);
+            }
+        })
+    }
+
+    async fn run(&mut self, plan: BackupPlan, claimed: Claimed) -> Result<Outcome> {
+        let (session, request, storage) = (self.session, self.request, &self.storage);
+        let before = claimed.state.clone();
+        let is_followed = self.follow.is_due(session, &before)?;
+        let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
+        let (client, name) = (self.client.clone(), request.collection.clone());
+        let guard = Guard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
+        guard.trust()?;
+        let verb = Backup {
+            guard: Arc::new(guard),
+            storage: storage.clone(),
+            lease,
+            folder: claimed.folder.clone(),
+            state: claimed.state.clone(),
+            resumed: RESUMED.of(&claimed.state)?.unwrap_or(0),
+            request: request.clone(),
+            server: self.server,
+            client,
+            seen: plan.seen,
+            selection: plan.selection,
+            unselected: Arc::default(),
+            stream: OnceLock::new(),
+            session,
+        };
+        let outcome = session
+            .run(&verb, claimed, request.collection.as_str())
+            .await;
+        verb.put_tenants_back(&outcome).await?;
+        if let Ok(summary) = &outcome {
+            verb.complete_report(summary)?;
+            verb.put_papers_beside()?;
+            verb.record(summary)?;
+        }
+        let Backup {
+            lease,
+            folder,
+            guard,
+            ..
+        } = verb;
+        // The guard holds a reference to the folder.
+        drop(guard);
+        let outcome = match outcome {
+            Err(_) if lease.is_lost() => Err(lease.lost()),
+            outcome => outcome,
+        };
+        // If the run failed, its error is returned instead of this one.
+        let ended = lease.end(outcome.is_ok());
+        let summary = match outcome {
+            Ok(summary) => summary,
+            Err(error) if is_lacking(&folder, &error)? => {
+                self.sequel = Some(Sequel::ReadAgain);
+                return Err(error);
+            }
+            Err(error) if request.delivery.is_some() => return Err(close_failed(&folder, error)?),
+            Err(error) => return Err(session.forget_refused(folder, error, discard)),
+        };
+        ended?;
+        if is_published(&before) {
+            next_backup::say(session, &before, is_followed);
+        }
+        let outcome = Outcome {
+            archive: Some(storage.path(&archive_name(&folder)?)),
+            unarchived: stage::unarchived(&folder)?,
+            ..Outcome::from(summary)
+        };
+        self.sequel = is_followed.then_some(Sequel::NewBackup);
+        Ok(outcome)
+    }
 }
 
 fn is_lacking(folder: &JobFolder, error: &Error) -> Result<bool> {
@@ -349,7 +406,7 @@ fn archive_name(folder: &JobFolder) -> Result<String> {
 async fn take_lease(
     session: &Session,
     storage: &Arc<dyn Storage>,
-    request: &BackupRequest,
+    request: &BackupOptions,
     claimed: Claimed,
 ) -> Result<(Claimed, Lease)> {
     let state = &claimed.state;
@@ -367,14 +424,12 @@ async fn take_lease(
 
 /// Refuses a destination that cannot be written, before a job starts. A full disk is an error that a resume can
 /// overcome.
-pub(super) fn check_destination<T>(checked: Result<T>) -> Result<T> {
+pub(super) fn check_destination<T>(checked: Result<T>, flag: &str) -> Result<T> {
     checked.map_err(|error| match error.kind() {
         Kind::Exhausted | Kind::Unauthorised => error,
         _ => {
-            let hint = error
-                .hint()
-                .unwrap_or("choose another folder with --output");
-            let hint = hint.to_owned();
+            let elsewhere = || format!("choose another folder with {flag}");
+            let hint = error.hint().map_or_else(elsewhere, str::to_owned);
             error
                 .with_kind(Kind::TargetRefused)
                 .within("cannot write archives")

@@ -3,7 +3,9 @@
 //! If that archive is old, for example from last night, the run would otherwise produce no archive, so a new backup
 //! starts. If it is recent, for example because a script retries in a loop, no backup follows.
 
-use crate::commands::backup::claim;
+use std::time::Duration;
+
+use crate::commands::session::notes::age;
 use crate::commands::session::{Outcome, Session, is_published};
 use crate::error::Result;
 use crate::event::Event;
@@ -14,7 +16,7 @@ use crate::journal::State;
 pub(in crate::commands) enum Follow {
     /// The job was everything that the user asked for.
     Never,
-    /// Start one if more than half of the `--resume-within` time has passed.
+    /// Start one unless the archive [is recent](is_recent).
     IfOld,
     /// Start one in any case, because later changes must be archived, too.
     Always,
@@ -28,10 +30,18 @@ impl Follow {
         }
         Ok(match self {
             Follow::Never => false,
-            Follow::IfOld => claim::age(state)? > session.resume_within / 2,
+            Follow::IfOld => !is_recent(session, age(state.started_at()?)),
             Follow::Always => true,
         })
     }
+}
+
+/// No older archive stands for the backup that is asked for now.
+const MAX_AGE: Duration = Duration::from_hours(12);
+
+/// True if work of this age is part of what is asked for now, and not that of an earlier night.
+pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
+    age <= MAX_AGE.min(session.resume_within / 2)
 }
 
 /// Reports the earlier archive, and whether a new backup follows.

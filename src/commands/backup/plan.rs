@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::archive::ArchiveSink;
-use crate::commands::backup::BackupRequest;
+use crate::commands::backup::BackupOptions;
 use crate::commands::lookup;
 use crate::commands::lookup::Found;
 use crate::commands::session::Session;
@@ -17,7 +17,7 @@ use crate::weaviate::{Client, CollectionSource};
 
 /// The plan; `selected` is the number of objects that match the selection, if they were counted.
 pub(super) fn plan(
-    request: &BackupRequest,
+    request: &BackupOptions,
     client: &Client,
     found: &Found,
     (seen, selected): (&Seen, Option<u64>),
@@ -27,7 +27,7 @@ pub(super) fn plan(
         .server(client.address(), &found.version);
     plan.field(
         "type",
-        if request.with_data {
+        if !request.schema_only {
             "full"
         } else {
             "schema-only"
@@ -68,7 +68,7 @@ pub(super) fn plan(
 /// Estimates the size from a few objects, as far as their parts are selected.
 pub(super) async fn describe_size(
     session: &Session,
-    request: &BackupRequest,
+    request: &BackupOptions,
     (client, seen): (&Arc<Client>, &Seen),
     (selected, parts): (Option<u64>, Selection),
     plan: &mut Plan,
@@ -85,7 +85,7 @@ pub(super) async fn describe_size(
         format: request.format,
         codec: request.codec,
     };
-    let objects = if request.with_data {
+    let objects = if !request.schema_only {
         selected.unwrap_or(seen.count)
     } else {
         0

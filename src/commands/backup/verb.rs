@@ -73,7 +73,7 @@ impl Verb for Backup<'_> {
         replicas::keep(self.session, &self.client, &self.folder)?;
         // Another run may have created the archive.
         self.block_writes().await?;
-        let tenants = if self.request.with_data {
+        let tenants = if !self.request.schema_only {
             self.seen.chosen.clone()
         } else {
             Vec::new()

@@ -103,7 +103,7 @@ pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> 
             session.warn(&format!("--keep-tag `{tag}` matches no archive"));
         }
     }
-    let verdicts = judge(session, &*storage, request, listing.archives, now)?;
+    let verdicts = judge(session, &*storage, request, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
     }
@@ -117,9 +117,13 @@ fn judge(
     session: &Session,
     storage: &dyn Storage,
     request: &PruneRequest,
-    archives: Vec<Archived>,
+    Listing {
+        archives, names, ..
+    }: Listing,
     now: Timestamp,
 ) -> Result<Vec<Verdict>> {
+    let is_repeat =
+        |it: &Archived| names.contains_key(&format!(".{}.{}", it.entry.file, catalog::REPEATED));
     let mut groups: BTreeMap<Group, Vec<usize>> = BTreeMap::new();
     let mut fates = vec![Fate::Renamed; archives.len()];
     for (at, archived) in archives.iter().enumerate() {
@@ -130,7 +134,15 @@ fn judge(
     }
     for places in groups.values() {
         let group = places.iter().map(|at| candidate(&archives[*at]));
-        let reasons = request.policy.reasons(&group.collect::<Vec<_>>());
+        let complete = places
+            .iter()
+            .map(|at| &archives[*at])
+            .filter(|it| it.status().is_good());
+        let policy = Policy {
+            last: archives_of_last_runs(request.policy.last, complete.rev().map(is_repeat)),
+            ..request.policy.clone()
+        };
+        let reasons = policy.reasons(&group.collect::<Vec<_>>());
         for (at, why) in places.iter().zip(reasons) {
             if !why.is_empty() {
                 fates[*at] = Fate::Kept(why);
@@ -163,6 +175,17 @@ fn judge(
     Ok(verdicts
         .map(|(archived, fate)| Verdict { archived, fate })
         .collect())
+}
+
+/// The number of archives that the last `runs` runs have made. `are_repeats` has the newest archive first.
+fn archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool>) -> u32 {
+    let mut count = runs;
+    for (is_repeat, place) in are_repeats.zip(0..) {
+        if is_repeat && place < count {
+            count = count.saturating_add(1);
+        }
+    }
+    count
 }
 
 /// The place of the last complete archive of a group that has objects. Its collection may have been emptied by mistake.

@@ -3,57 +3,35 @@
 use std::path::Path;
 
 use crate::archive::{Archive, Format};
-use crate::commands::backup::{
-    BackupRequest, BlockedUntil, Follow, Labels, backup_and_follow, check_destination,
-};
+use crate::commands::backup::{Follow, back_up, check_destination};
 use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup};
 use crate::commands::clear::plan::ClearPlan;
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearRequest, identity};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
+use crate::commands::driver::Driver;
 use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::left_for_clear;
 use crate::commands::reconcile;
-use crate::commands::session::{Outcome, Session, Unfinished};
+use crate::commands::request::{BackupOptions, BlockedUntil};
+use crate::commands::server::Server;
+use crate::commands::session::Session;
 use crate::commands::source::Inactive;
 use crate::commands::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::format::Codec;
 use crate::journal::State;
 use crate::storage;
 
-/// The archive that the unfinished job made before it started to delete, whatever this run asks for.
-pub(super) fn of_unfinished(
-    session: &Session,
-    request: &ClearRequest,
-    plan: &ClearPlan,
-) -> Result<Option<ArchivedCopy>> {
-    if session.unfinished != Unfinished::Resume {
-        return Ok(None);
-    }
-    let Some((_, state)) = session.unfinished(&identity(request, plan.method))? else {
-        return Ok(None);
-    };
-    let activates = request.inactive == ClearInactive::Activate;
-    ArchivedCopy::noted(&state, activates, session.context().policy.apart())
-}
-
-/// Makes the archive. A resumed clear must already have one, because the collection is no longer complete.
+/// Makes the archive.
 pub(super) async fn save(
-    session: &Session,
-    request: &ClearRequest,
+    driver: &Driver<'_>,
+    server: &Server,
+    request: &ClearOptions,
     plan: &ClearPlan,
     destination: &Path,
 ) -> Result<ArchivedCopy> {
-    if let Some((folder, state)) = session.unfinished(&identity(request, plan.method))? {
-        return match session.unfinished {
-            Unfinished::Resume => Err(started_without_backup(request, &state)),
-            Unfinished::Refuse | Unfinished::Restart => {
-                Err(session.refuse_unfinished(&folder, &state))
-            }
-        };
-    }
-    let wanted = backup_request(request, destination)?;
-    let outcome = backup_and_follow(session, &wanted, Follow::Always).await;
+    let (session, wanted) = (driver.session, backup_request(request, destination)?);
+    let storage = wanted.storage(session).map_err(unsaved)?;
+    let outcome = back_up(driver, server, &wanted, storage, Follow::Always).await;
     let outcome = outcome.map_err(unsaved)?;
     let (0, Some(archive)) = (outcome.exit_code, &outcome.archive) else {
         let found = outcome
@@ -92,7 +70,7 @@ pub(super) async fn save(
 /// Allows writes again if the backup has blocked them and the clear cannot start because of `error`.
 pub(super) async fn unblock(
     session: &Session,
-    request: &ClearRequest,
+    request: &ClearOptions,
     plan: &ClearPlan,
     error: Error,
 ) -> Error {
@@ -113,21 +91,16 @@ pub(super) async fn unblock(
     error
 }
 
-/// Checks what the real run checks before its first write.
-pub(super) fn dry_run(
-    session: &Session,
-    request: &ClearRequest,
-    plan: &ClearPlan,
-) -> Result<Outcome> {
-    session.check_unfinished(&identity(request, plan.method), &plan.client)?;
-    if let Some(destination) = &request.backup_to {
-        let storage = storage::open(destination, &session.context().policy)?;
-        check_destination(storage.check_permitted()).map_err(unsaved)?;
-    }
-    Ok(Outcome::default())
+/// For a dry run: refuses a destination that cannot be written.
+pub(super) fn check_permitted(session: &Session, request: &ClearOptions) -> Result<()> {
+    let Some(destination) = &request.backup_to else {
+        return Ok(());
+    };
+    let storage = storage::open(destination, &session.context().policy)?;
+    check_destination(storage.check_permitted(), "--backup-to").map_err(unsaved)
 }
 
-fn backup_request(request: &ClearRequest, destination: &Path) -> Result<BackupRequest> {
+fn backup_request(request: &ClearOptions, destination: &Path) -> Result<BackupOptions> {
     let inactive = match request.inactive {
         ClearInactive::Refuse => Inactive::Refuse,
         ClearInactive::Activate => Inactive::Activate,
@@ -140,22 +113,14 @@ fn backup_request(request: &ClearRequest, destination: &Path) -> Result<BackupRe
             .with_hint("pass --activate-tenants to back up inactive tenants, too, or --skip-inactive to keep them"));
         }
     };
-    Ok(BackupRequest {
-        connection: request.connection.clone(),
-        collection: request.collection.clone(),
-        group: Vec::new(),
-        destination: destination.to_owned(),
+    Ok(BackupOptions {
         // A single document is appended to, which object stores do not support.
-        format: match storage::is_remote(destination) {
-            true => Format::Jsonl,
-            false => Format::Json,
+        format: if storage::is_remote(destination) {
+            Format::Jsonl
+        } else {
+            Format::Json
         },
-        codec: Codec::Zstd,
-        with_data: true,
         verify: true,
-        with_vectors: true,
-        is_group_readable: false,
-        labels: Labels::default(),
         tenants: request.tenants.clone(),
         subset: Subset {
             // Objects that do not exist need not be deleted.
@@ -164,28 +129,24 @@ fn backup_request(request: &ClearRequest, destination: &Path) -> Result<BackupRe
         },
         inactive,
         block_writes: request.block_writes.then_some(BlockedUntil::Cleared),
-        delivery: None,
-        keep_last: None,
+        ..BackupOptions::new(request.collection.clone(), destination)
     })
 }
 
 fn unsaved(error: Error) -> Error {
     let is_resumable = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
-    let error = match error.hint().is_some_and(|hint| hint.contains("--output")) {
-        true => error.with_hint("choose another folder with --backup-to"),
-        false => error,
-    };
     let error = error
         .within("the backup before the clear failed")
         .with_kept("nothing was deleted");
-    match is_resumable {
-        true => error
-            .with_hint("run the same command with --resume to continue the backup and then clear"),
-        false => error,
+    if is_resumable {
+        return error
+            .with_hint("run the same command with --resume to continue the backup and then clear");
     }
+    error
 }
 
-fn started_without_backup(request: &ClearRequest, state: &State) -> Error {
+/// A resumed clear must already have its archive, because the collection is no longer complete.
+pub(super) fn started_without_backup(request: &ClearOptions, state: &State) -> Error {
     Error::new(
         Kind::Mismatch,
         format!(

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use crate::commands::clear::recreate::{Recreation, Undone};
+use crate::commands::identity::check_address;
+use crate::commands::obligations;
+use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
 use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::journal::{JobFolder, State};
 use crate::model::CollectionName;
-use crate::weaviate::Client;
+use crate::weaviate::{Client, Role};
 
 /// Deletes scratch collections. Re-creates a collection that the job has deleted, because only the job has its
 /// definition.
@@ -35,26 +38,38 @@ pub(super) async fn undo_deletion(
     Ok(undone)
 }
 
-/// Removes the job. If only the job has the definition of a deleted collection, the job counts as finished, so that its
-/// folder stays until `jobs prune`.
-pub(super) fn end(
-    session: &Session,
-    folder: Arc<JobFolder>,
-    state: &State,
-    undone: Undone,
-) -> Result<()> {
-    if undone != Undone::Replaced {
-        return forget(folder, state, |folder| remove(session, folder, state));
-    }
-    let state = folder.update_state(|state| {
+/// Ends a job that alone has the definition of a deleted collection. It counts as finished, so that its folder stays
+/// until `jobs prune`.
+pub(super) fn close(session: &Session, folder: &JobFolder) -> Result<()> {
+    folder.update_state(|state| {
         state.is_done = true;
         state.exit_code = Some(Kind::TargetRefused.exit_code());
     })?;
     folder.delete_journal()?;
     session.reporter.event(&Event::Note(&format!(
         "job {} is closed; the definition of the deleted collection stays in `{}` until `elysiactl jobs prune`",
-        state.job,
+        folder.id(),
         folder.path().join("definition.json").display()
     )));
-    forget(folder, &state, |_| Ok(()))
+    Ok(())
+}
+
+/// Cancels an unfinished clear. A collection that it has deleted is re-created first.
+pub(in crate::commands) async fn cancel(
+    session: &Session,
+    server: &Server,
+    folder: JobFolder,
+) -> Result<()> {
+    let (state, folder) = (&folder.state()?, Arc::new(folder));
+    if !folder.obligations()?.is_empty() {
+        let client = server.client(Role::Target)?;
+        check_address(session, state, &client)?;
+        let undone = undo_deletion(session, (&folder, state), &client).await?;
+        obligations::put_back(session, (&folder, state), &client).await?;
+        if undone == Undone::Replaced {
+            close(session, &folder)?;
+        }
+    }
+    let state = &folder.state()?;
+    forget(folder, state, |folder| remove(session, folder, state))
 }

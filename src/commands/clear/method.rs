@@ -1,11 +1,11 @@
 //! How a collection is cleared: by re-creating it, or by deleting objects by id.
 
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearRequest};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::error::{Error, Kind, Result};
 
 /// The method, and the reason for it.
 pub(super) fn choose_method(
-    request: &ClearRequest,
+    request: &ClearOptions,
     inactive: &[String],
 ) -> Result<(ClearMethod, &'static str)> {
     let is_part = !request.tenants.is_empty() || request.subset.selects_objects();
@@ -31,7 +31,7 @@ pub(super) fn choose_method(
     }
 }
 
-fn method_of(request: &ClearRequest, inactive: &[String]) -> Result<(ClearMethod, &'static str)> {
+fn method_of(request: &ClearOptions, inactive: &[String]) -> Result<(ClearMethod, &'static str)> {
     let is_part = !request.tenants.is_empty();
     let selects_objects = request.subset.selects_objects();
     let leaves_some = request.inactive == ClearInactive::Skip && !inactive.is_empty();

@@ -8,37 +8,38 @@
 mod agreement;
 mod archived_copy;
 mod backup_first;
-mod claim;
+mod earlier;
 mod facts;
 mod give_up;
 mod method;
 mod plan;
 mod recreate;
-mod request;
 mod scratch_check;
 mod selected;
 mod verb;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use super::identity::Guard;
-use super::obligations::blocked_writes;
-use super::obligations::blocked_writes::left_for_clear;
-use super::session::{Claimed, Outcome, Session, Unfinished};
-use super::subset::Subset;
-use crate::commands::session::Running;
+use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
+use super::identity::{Guard, check_address};
+use super::obligations::blocked_writes::{self, left_for_clear};
+use super::obligations::definition::Kept;
+use super::question::{Question, Risk};
+use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
+use super::server::Server;
+use super::session::cancel::remove;
+use super::session::notes::SERVER_TIME;
+use super::session::{Claimed, Outcome, Running, Session};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
-use crate::journal::{JobFolder, Note};
-use crate::model::CollectionName;
-use crate::weaviate::{Connection, TenantStatus};
+use crate::journal::{JobFolder, Note, Obligation, State};
+use crate::weaviate::{Client, Role, TenantStatus};
 use archived_copy::ArchivedCopy;
-use claim::{claim, forget_unfinished};
-pub use plan::{ClearPlan, plan_clear};
+pub(super) use give_up::cancel;
+pub use plan::ClearPlan;
+pub(super) use plan::plan_clear;
 use recreate::{Planned, Recreation};
-pub(super) use request::{cancel, resume};
 use verb::Clear;
 
 /// The latest update time of what a clear by id deletes, by the server's clock in Unix milliseconds: what was written after
@@ -57,80 +58,6 @@ fn see_new_plan(delete_schema: bool) -> &'static str {
     }
 }
 
-/// How a collection is cleared.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ClearMethod {
-    /// Re-create the collection if that is exact on this server, otherwise delete by id.
-    #[default]
-    Auto,
-    /// Delete the collection and create it again.
-    Recreate,
-    /// Delete the objects in batches.
-    ById,
-}
-
-impl ClearMethod {
-    /// The name on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            ClearMethod::Auto => "auto",
-            ClearMethod::Recreate => "recreate",
-            ClearMethod::ById => "by-id",
-        }
-    }
-
-    /// The method of that name.
-    pub fn parse(name: &str) -> Result<Self> {
-        [ClearMethod::Auto, ClearMethod::Recreate, ClearMethod::ById]
-            .into_iter()
-            .find(|method| method.name() == name)
-            .ok_or_else(|| {
-                Error::new(Kind::Usage, format!("unknown method `{name}`"))
-                    .with_hint("use auto, recreate or by-id")
-            })
-    }
-}
-
-/// What `col clear` was asked for. The user has already confirmed it.
-#[derive(Clone, Debug)]
-pub struct ClearRequest {
-    /// The server.
-    pub connection: Connection,
-    /// Its name.
-    pub collection: CollectionName,
-    /// True to delete the collection as well.
-    pub delete_schema: bool,
-    /// The method.
-    pub method: ClearMethod,
-    /// The tenants to clear; empty means all.
-    pub tenants: Vec<String>,
-    /// The objects to delete. A selection of properties makes no sense here.
-    pub subset: Subset,
-    /// Where to back the collection up before anything is deleted.
-    pub backup_to: Option<PathBuf>,
-    /// What happens to inactive tenants.
-    pub inactive: ClearInactive,
-    /// True to delete what is written after the plan, too. It is needed where the whole collection is deleted: by id, what
-    /// is written after the plan is kept.
-    pub with_new: bool,
-    /// True to block writes from the start of the backup until the collection is deleted.
-    pub block_writes: bool,
-}
-
-/// What happens to inactive tenants, whose objects cannot be counted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ClearInactive {
-    /// Refuse to clear a collection that has inactive tenants.
-    #[default]
-    Refuse,
-    /// Activate them to count their objects, then deactivate them again.
-    Activate,
-    /// Keep them and their objects.
-    Skip,
-    /// Delete their objects without counting them.
-    Delete,
-}
-
 /// The names of settings in a job's identity.
 const INACTIVE: &str = "inactive tenants";
 const NEW: &str = "new objects";
@@ -147,21 +74,10 @@ impl ClearInactive {
         };
         Some((INACTIVE.to_owned(), word.to_owned()))
     }
-
-    /// Reads the setting back from a job's identity.
-    pub(super) fn of(identity: &Identity) -> Self {
-        let setting = identity.settings.iter().find(|(name, _)| name == INACTIVE);
-        match setting.map(|(_, word)| word.as_str()) {
-            None => ClearInactive::Refuse,
-            Some("activated") => ClearInactive::Activate,
-            Some("left as they are") => ClearInactive::Skip,
-            Some(_) => ClearInactive::Delete,
-        }
-    }
 }
 
 /// What a later run must match to continue the job.
-fn identity(request: &ClearRequest, method: ClearMethod) -> Identity {
+pub(super) fn identity(request: &ClearOptions, method: ClearMethod) -> Identity {
     let mut settings = Vec::new();
     if request.delete_schema {
         settings.push(("definition".to_owned(), "deleted".to_owned()));
@@ -182,67 +98,183 @@ fn identity(request: &ClearRequest, method: ClearMethod) -> Identity {
     })
 }
 
-/// Clears a collection as planned. The user has seen and confirmed the plan.
-pub fn clear<'a>(
-    session: &'a Session,
-    request: &'a ClearRequest,
-    plan: ClearPlan,
+/// Clears one collection. `confirmed` is the plan that the user has seen, if the caller has asked by itself.
+pub(super) fn clear<'a>(
+    driver: &'a Driver<'a>,
+    server: &'a Server,
+    request: &'a ClearOptions,
+    confirmed: Option<ClearPlan>,
 ) -> Running<'a, Outcome> {
-    Box::pin(claim_and_clear(session, request, plan))
+    Box::pin(async move {
+        let mut operation = ClearOperation {
+            session: driver.session,
+            server,
+            request,
+            client: match &confirmed {
+                Some(plan) => plan.client.clone(),
+                None => server.client(Role::Target)?,
+            },
+            key: identity(request, ClearMethod::Auto),
+            confirmed,
+        };
+        driver.drive(&mut operation).await
+    })
 }
 
-async fn claim_and_clear(
-    session: &Session,
-    request: &ClearRequest,
-    plan: ClearPlan,
-) -> Result<Outcome> {
-    if session.is_dry_run {
-        return backup_first::dry_run(session, request, &plan);
+struct ClearOperation<'a> {
+    session: &'a Session,
+    server: &'a Server,
+    request: &'a ClearOptions,
+    client: Arc<Client>,
+    key: Identity,
+    confirmed: Option<ClearPlan>,
+}
+
+impl Operation for ClearOperation<'_> {
+    type Plan = ClearPlan;
+
+    fn key(&self) -> &Identity {
+        &self.key
     }
-    let _claim = session.claim(&identity(request, plan.method))?;
-    let plan = match session.unfinished {
-        Unfinished::Restart => Box::pin(forget_unfinished(session, request, plan)).await?,
-        _ => plan,
-    };
-    let begun = Box::pin(back_up_and_claim(session, request, &plan)).await;
-    let (saved, claimed) = match begun {
-        Ok(begun) => begun,
-        Err(error) => return Err(backup_first::unblock(session, request, &plan, error).await),
-    };
-    let verb = verb(session, request, plan, saved, &claimed)?;
-    let outcome = session
-        .run(&verb, claimed, request.collection.as_str())
-        .await;
-    let put_back = verb.put_tenants_back(&outcome).await;
-    let folder = verb.folder.clone();
-    drop(verb);
-    let summary = outcome.map_err(|error| without_job(session, folder, request, error))?;
-    put_back?;
-    Ok(summary.into())
-}
 
-/// Makes the backup, if there must be one, and starts or continues the job.
-async fn back_up_and_claim(
-    session: &Session,
-    request: &ClearRequest,
-    plan: &ClearPlan,
-) -> Result<(Option<ArchivedCopy>, Claimed)> {
-    let saved = match (
-        backup_first::of_unfinished(session, request, plan)?,
-        &request.backup_to,
-    ) {
-        (Some(saved), _) => Some(saved),
-        (None, Some(destination)) => {
-            Some(Box::pin(backup_first::save(session, request, plan, destination)).await?)
+    fn check_addresses(&self, job: &State) -> Result<()> {
+        check_address(self.session, job, &self.client)
+    }
+
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ClearPlan> {
+        let mut plan = match self.confirmed.take() {
+            Some(plan) => plan,
+            None => {
+                let plan = plan_clear(self.session, &self.client, self.request, earlier).await?;
+                self.session.show_plan(&plan.plan);
+                plan
+            }
+        };
+        // The archive that the job made before it started to delete, whatever this run asks for.
+        if let Some(earlier) = earlier.filter(|it| it.continues()) {
+            let activates = self.request.inactive == ClearInactive::Activate;
+            let policy = self.session.context().policy.apart();
+            plan.archived = ArchivedCopy::noted(&earlier.state, activates, policy)?;
         }
-        (None, None) => None,
-    };
-    let claimed = Box::pin(claim(session, request, plan, saved.as_ref())).await?;
-    if request.block_writes {
-        let left = left_for_clear(session, &plan.client, &request.collection)?;
-        blocked_writes::take_over(&claimed.folder, &left)?;
+        Ok(plan)
     }
-    Ok((saved, claimed))
+
+    fn identity(&self, plan: &ClearPlan) -> Identity {
+        identity(self.request, plan.method)
+    }
+
+    async fn dry_run(&self, _: &ClearPlan, _: Option<&Earlier>) -> Result<()> {
+        backup_first::check_permitted(self.session, self.request)
+    }
+
+    async fn questions(&self, plan: &ClearPlan, _: Option<&Earlier>) -> Result<Vec<Question>> {
+        let risk = Risk::DataLoss(self.request.collection.clone());
+        Ok(Vec::from_iter(
+            (!plan.is_resumed).then(|| risk.of(plan.plan.clone())),
+        ))
+    }
+
+    async fn check(&mut self, plan: &ClearPlan, earlier: Option<&Earlier>) -> Result<()> {
+        let lacks_backup = self.request.backup_to.is_some() && plan.archived.is_none();
+        match earlier.filter(|it| it.continues() && lacks_backup) {
+            Some(earlier) => Err(backup_first::started_without_backup(
+                self.request,
+                &earlier.state,
+            )),
+            None => Ok(()),
+        }
+    }
+
+    async fn recognise(&self, plan: &ClearPlan, earlier: &Earlier) -> Result<Fate> {
+        earlier::recognise(self.session, self.request, plan, earlier).await
+    }
+
+    async fn make_room(
+        &self,
+        plan: &mut ClearPlan,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Obligation>> {
+        if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
+            earlier::undo(self.session, self.request, &self.client, earlier).await?;
+            plan.is_outdated = true;
+        }
+        Ok(Vec::new())
+    }
+
+    /// A job that was closed keeps the definition of its deleted collection.
+    fn discard(&self, folder: JobFolder, state: &State) -> Result<()> {
+        if folder.state()?.is_done {
+            return Ok(());
+        }
+        remove(self.session, folder, state)
+    }
+
+    fn work(&self) -> Work {
+        Work::Clear(vec![self.request.clone()])
+    }
+
+    async fn begin(&self, plan: &mut ClearPlan, new: NewJob<'_>) -> Result<Claimed> {
+        if plan.is_outdated {
+            *plan = earlier::plan_again(self.session, self.request, plan).await?;
+        }
+        match self.back_up_and_create(plan, new).await {
+            Ok(claimed) => Ok(claimed),
+            Err(error) => Err(backup_first::unblock(self.session, self.request, plan, error).await),
+        }
+    }
+
+    async fn run(&mut self, plan: ClearPlan, claimed: Claimed) -> Result<Outcome> {
+        let (session, request) = (self.session, self.request);
+        if request.block_writes {
+            let left = left_for_clear(session, &plan.client, &request.collection)?;
+            blocked_writes::take_over(&claimed.folder, &left)?;
+        }
+        let verb = verb(session, request, plan, &claimed)?;
+        let outcome = session
+            .run(&verb, claimed, request.collection.as_str())
+            .await;
+        let put_back = verb.put_tenants_back(&outcome).await;
+        let folder = verb.folder.clone();
+        drop(verb);
+        let summary = outcome.map_err(|error| without_job(session, folder, request, error))?;
+        put_back?;
+        Ok(summary.into())
+    }
+}
+
+impl ClearOperation<'_> {
+    async fn back_up_and_create(&self, plan: &mut ClearPlan, new: NewJob<'_>) -> Result<Claimed> {
+        let (session, request) = (self.session, self.request);
+        earlier::check_may_begin(request, plan)?;
+        if let (None, Some(destination)) = (&plan.archived, &request.backup_to) {
+            // The backup is a job of its own. Its resume continues with the clear.
+            let driver = Driver {
+                step_of: Some(self.work()),
+                ..new.driver.clone()
+            };
+            let saved = backup_first::save(&driver, self.server, request, plan, destination);
+            plan.archived = Some(saved.await?);
+        }
+        earlier::check_as_planned(session, request, plan).await?;
+        let kept = Kept::new(plan.found.definition.clone(), plan.tenants.clone()).to_text()?;
+        let fill = |folder: &JobFolder| {
+            plan.marks.save(folder)?;
+            folder.save_definition(&kept)
+        };
+        new.create(self.identity(plan), fill, |state| {
+            state.incarnation = Some(plan.incarnation.shards.clone());
+            state.total = Some(plan.objects());
+            state.address = Some(plan.client.address().to_owned());
+            if let Some(archived) = &plan.archived {
+                archived.remember(state);
+            }
+            if let Some(time) = plan.server_time {
+                SERVER_TIME.set(state, &time);
+                // The server tells its time in whole seconds, rounded down.
+                LAST_UPDATE.set(state, &(time + 999));
+            }
+        })
+    }
 }
 
 /// Removes a job that cannot continue: the collection changed since it was planned, the server refused before anything
@@ -250,7 +282,7 @@ async fn back_up_and_claim(
 fn without_job(
     session: &Session,
     folder: Arc<JobFolder>,
-    request: &ClearRequest,
+    request: &ClearOptions,
     error: Error,
 ) -> Error {
     let may_have_deleted = recreate::may_have_deleted(&folder).unwrap_or(true);
@@ -277,12 +309,11 @@ fn without_job(
 
 fn verb<'a>(
     session: &'a Session,
-    request: &ClearRequest,
+    request: &ClearOptions,
     plan: ClearPlan,
-    saved: Option<ArchivedCopy>,
     claimed: &Claimed,
 ) -> Result<Clear<'a>> {
-    let chosen = claim::still_chosen(request, &plan, claimed)?;
+    let chosen = earlier::still_chosen(request, &plan, claimed)?;
     let guard = Guard::new(
         plan.client.clone(),
         request.collection.clone(),
@@ -296,7 +327,7 @@ fn verb<'a>(
         planned: Some(Planned {
             counts: plan.counts.clone(),
             tenants: plan.tenants.clone(),
-            archive: saved.clone(),
+            archive: plan.archived.clone(),
             with_new: request.with_new,
             is_blocked: request.block_writes,
             delete_schema: request.delete_schema,
@@ -321,7 +352,7 @@ fn verb<'a>(
             .any(|tenant| tenant.status != TenantStatus::Hot),
         read_plan: plan.read_plan,
         counts: plan.counts,
-        updated_until: match &saved {
+        updated_until: match &plan.archived {
             Some(copy) => Some(copy.last_update),
             None => LAST_UPDATE.of(&claimed.state)?,
         },

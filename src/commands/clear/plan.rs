@@ -3,27 +3,29 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::clear::agreement::is_agreed_to;
+use crate::commands::clear::agreement::ask_for;
+use crate::commands::clear::archived_copy::ArchivedCopy;
 use crate::commands::clear::method::{choose_method, usage};
 use crate::commands::clear::recreate;
 use crate::commands::clear::selected::{Selected, total};
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearRequest, identity};
-use crate::commands::identity::{Marks, check_address, first_witnesses};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
+use crate::commands::driver::Earlier;
+use crate::commands::identity::{Marks, Same, first_witnesses};
 use crate::commands::lookup;
 use crate::commands::lookup::Found;
 use crate::commands::obligations::definition;
 use crate::commands::obligations::definition::Kept;
+use crate::commands::session::Session;
 use crate::commands::session::estimate;
 use crate::commands::session::estimate::Cost;
-use crate::commands::session::{Session, Unfinished};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::model::Tenant;
 use crate::pipe::Sink;
 use crate::weaviate::{
-    Client, Collection, CollectionEraser, CollectionSource, Incarnation, ReadPlan, Role,
-    TenantState, TenantStatus, Wanted,
+    Client, Collection, CollectionEraser, CollectionSource, Incarnation, ReadPlan, TenantState,
+    TenantStatus, Wanted,
 };
 
 /// What a clear would do.
@@ -32,6 +34,10 @@ pub struct ClearPlan {
     pub plan: Plan,
     /// True if this run continues an unfinished job that the user has already confirmed.
     pub is_resumed: bool,
+    /// True if an unfinished job was undone since the plan was made.
+    pub(super) is_outdated: bool,
+    /// The archive of `--backup-to`, once it is made.
+    pub(super) archived: Option<ArchivedCopy>,
     pub(super) found: Found,
     pub(super) method: ClearMethod,
     pub(super) tenants: Vec<TenantState>,
@@ -52,13 +58,13 @@ pub struct ClearPlan {
 
 impl ClearPlan {
     /// True if objects that are written after the plan do not matter: they are kept, deleted as well, or archived first.
-    pub(super) fn allows_new(&self, request: &ClearRequest) -> bool {
+    pub(super) fn allows_new(&self, request: &ClearOptions) -> bool {
         let is_by_id = self.method == ClearMethod::ById && !request.delete_schema;
         request.with_new || request.block_writes || is_by_id && self.server_time.is_some()
     }
 
     /// The ids of what is to be deleted.
-    pub(super) fn source(&self, request: &ClearRequest) -> Result<CollectionSource> {
+    pub(super) fn source(&self, request: &ClearOptions) -> Result<CollectionSource> {
         let chosen = chosen(request, &self.found, &self.tenants)?;
         let (client, name) = (self.client.clone(), request.collection.clone());
         let source = CollectionSource::new(client, name, chosen, self.read_plan);
@@ -71,7 +77,7 @@ impl ClearPlan {
     }
 
     /// True if there is nothing here that `shown` did not show: the same collection, the same tenants, no more objects.
-    pub(super) fn is_within(&self, shown: &ClearPlan, request: &ClearRequest) -> bool {
+    pub(super) fn is_within(&self, shown: &ClearPlan, request: &ClearOptions) -> bool {
         let is_same = match shown.marks.need_witnesses() {
             false => self.incarnation == shown.incarnation,
             true => {
@@ -89,10 +95,14 @@ impl ClearPlan {
 }
 
 /// Inspects the collection and chooses the method. Changes nothing.
-pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<ClearPlan> {
-    let client = Arc::new(Client::new(&request.connection, Role::Target)?);
-    check_address_of_earlier(session, request, &client)?;
-    let found = match find_or_interrupted(session, request, &client).await? {
+pub(in crate::commands) async fn plan_clear(
+    session: &Session,
+    client: &Arc<Client>,
+    request: &ClearOptions,
+    earlier: Option<&Earlier>,
+) -> Result<ClearPlan> {
+    let client = client.clone();
+    let found = match find_or_interrupted(session, request, &client, earlier).await? {
         Some(found) => found,
         None => lookup::find(session, &client, &request.collection).await?,
     };
@@ -148,7 +158,6 @@ pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<Cle
         let what = (&client, &found, method);
         describe_size(session, request, what, &tenants, count, &mut plan).await?;
     }
-    let is_resumed = is_agreed_to(session, request, (&client, &found), (method, count)).await?;
     let mut marks = Marks::of_shards(incarnation.shards.clone());
     if selected.count.is_some() && marks.need_witnesses() {
         marks.add(selected.first.iter().cloned());
@@ -157,9 +166,11 @@ pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<Cle
         let source = CollectionSource::new(client.clone(), name.clone(), chosen, read_plan);
         marks.add(first_witnesses(&policy, &source).await?);
     }
-    Ok(ClearPlan {
+    let mut plan = ClearPlan {
         plan,
-        is_resumed,
+        is_resumed: false,
+        is_outdated: false,
+        archived: None,
         found,
         method,
         tenants,
@@ -171,22 +182,11 @@ pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<Cle
         read_plan,
         server_time,
         selected,
-    })
-}
-
-/// An unfinished job must not inspect a collection on another server.
-fn check_address_of_earlier(
-    session: &Session,
-    request: &ClearRequest,
-    client: &Client,
-) -> Result<()> {
-    if session.unfinished == Unfinished::Refuse {
-        return Ok(());
+    };
+    if let Some(earlier) = earlier.filter(|it| it.continues()) {
+        plan.is_resumed = is_agreed_to(session, request, earlier, &plan).await?;
     }
-    match session.unfinished(&identity(request, ClearMethod::Auto))? {
-        Some((_, state)) => check_address(session, &state, client),
-        None => Ok(()),
-    }
+    Ok(plan)
 }
 
 /// To delete and create a tenant again. A 1.40 server needs 5.6 s of CPU time for 1,000 of them.
@@ -194,14 +194,19 @@ const DOWNTIME_OF_TENANT_MS: u64 = 5;
 
 /// The plan as the user sees it.
 fn describe(
-    request: &ClearRequest,
+    request: &ClearOptions,
     (client, found, read_plan): (&Client, &Found, ReadPlan),
     (method, why): (ClearMethod, &str),
     (tenants, inactive): (&[TenantState], &[String]),
     (all, selected): (u64, Option<u64>),
 ) -> Plan {
     let name = &request.collection;
-    let mut plan = Plan::new(format!("clear collection `{name}`"));
+    let verb = if request.is_removal {
+        "delete"
+    } else {
+        "clear"
+    };
+    let mut plan = Plan::new(format!("{verb} collection `{name}`"));
     let exists = match found.is_there {
         true => "yes",
         false => "no: an earlier run deleted it, and this run re-creates it",
@@ -273,7 +278,7 @@ fn describe(
 /// Adds the size of the collection and the estimated time to the plan.
 async fn describe_size(
     session: &Session,
-    request: &ClearRequest,
+    request: &ClearOptions,
     (client, found, method): (&Arc<Client>, &Found, ClearMethod),
     tenants: &[TenantState],
     count: u64,
@@ -306,8 +311,9 @@ fn missing_is_empty(error: Error) -> Result<Vec<TenantState>> {
 /// The definition of a collection that an interrupted clear has deleted and not yet re-created.
 async fn find_or_interrupted(
     session: &Session,
-    request: &ClearRequest,
+    request: &ClearOptions,
     client: &Client,
+    earlier: Option<&Earlier>,
 ) -> Result<Option<Found>> {
     let version = lookup::version_and_grpc(session, client).await?;
     let policy = session.context().policy;
@@ -320,14 +326,14 @@ async fn find_or_interrupted(
     ) {
         return Ok(None);
     }
-    let Some((folder, _)) = session.unfinished(&identity(request, ClearMethod::Auto))? else {
+    let Some(Earlier { folder, .. }) = earlier else {
         return Ok(None);
     };
-    let is_ours = request.delete_schema || recreate::owes_a_collection(&folder)?;
+    let is_ours = request.delete_schema || recreate::owes_a_collection(folder)?;
     if !is_ours {
         return Ok(None);
     }
-    let Some(kept) = Kept::read(&folder)? else {
+    let Some(kept) = Kept::read(folder)? else {
         return Ok(None);
     };
     Ok(Some(Found {
@@ -341,7 +347,7 @@ async fn find_or_interrupted(
 pub(super) const MAX_ACTIVATED: usize = 8;
 
 /// The names of the selected tenants that are inactive.
-fn inactive(request: &ClearRequest, tenants: &[TenantState]) -> Result<Vec<String>> {
+fn inactive(request: &ClearOptions, tenants: &[TenantState]) -> Result<Vec<String>> {
     let chosen = chosen_names(request, tenants)?;
     let cold = tenants
         .iter()
@@ -349,7 +355,7 @@ fn inactive(request: &ClearRequest, tenants: &[TenantState]) -> Result<Vec<Strin
     Ok(cold.map(|tenant| tenant.name.clone()).collect())
 }
 
-fn chosen_names(request: &ClearRequest, tenants: &[TenantState]) -> Result<BTreeSet<String>> {
+fn chosen_names(request: &ClearOptions, tenants: &[TenantState]) -> Result<BTreeSet<String>> {
     let names = tenants.iter().map(|tenant| tenant.name.as_str());
     match request.tenants.is_empty() {
         true => Ok(names.map(str::to_owned).collect()),
@@ -358,7 +364,7 @@ fn chosen_names(request: &ClearRequest, tenants: &[TenantState]) -> Result<BTree
 }
 
 fn check_tenants(
-    request: &ClearRequest,
+    request: &ClearOptions,
     tenants: &[TenantState],
     inactive: &[String],
     method: ClearMethod,
@@ -396,7 +402,7 @@ fn check_tenants(
 }
 
 /// Refuses an offloaded tenant that was selected by name: its objects cannot be deleted.
-fn check_offloaded(request: &ClearRequest, tenants: &[TenantState]) -> Result<()> {
+fn check_offloaded(request: &ClearOptions, tenants: &[TenantState]) -> Result<()> {
     if request.tenants.is_empty() {
         return Ok(());
     }
@@ -422,7 +428,7 @@ fn check_offloaded(request: &ClearRequest, tenants: &[TenantState]) -> Result<()
 async fn count(
     session: &Session,
     client: &Client,
-    request: &ClearRequest,
+    request: &ClearOptions,
     found: &Found,
     tenants: &[TenantState],
 ) -> Result<Vec<(Tenant, u64)>> {
@@ -436,7 +442,7 @@ async fn count(
 
 /// The active tenants to clear; [`Tenant::NONE`] for a collection without tenants.
 pub(super) fn chosen(
-    request: &ClearRequest,
+    request: &ClearOptions,
     found: &Found,
     tenants: &[TenantState],
 ) -> Result<Vec<Tenant>> {
@@ -447,4 +453,40 @@ pub(super) fn chosen(
     let chosen = tenants.iter().filter(|tenant| names.contains(&tenant.name));
     let chosen: Vec<TenantState> = chosen.cloned().collect();
     Ok(definition::active(&chosen))
+}
+
+/// True if an unfinished job was confirmed and continues with the same collection.
+async fn is_agreed_to(
+    session: &Session,
+    request: &ClearOptions,
+    earlier: &Earlier,
+    plan: &ClearPlan,
+) -> Result<bool> {
+    let (folder, state) = earlier.job();
+    let ClearPlan {
+        client,
+        found,
+        method,
+        ..
+    } = plan;
+    if !found.is_there {
+        return Ok(true);
+    }
+    let same = ask_for(session, request, client, (folder, state)).await?;
+    // The job may already have re-created the collection, unless it is certain that nothing was deleted.
+    if recreate::may_have_deleted(folder)? && !same.is_yes() {
+        return Ok(true);
+    }
+    // The user confirmed fewer objects than there are now. A deletion by id keeps the new ones.
+    let is_by_id = *method == ClearMethod::ById && !request.delete_schema;
+    let allows_new =
+        request.with_new || request.block_writes || is_by_id && LAST_UPDATE.is_in(state);
+    if !allows_new && state.total.is_none_or(|agreed| plan.objects() > agreed) {
+        return Ok(false);
+    }
+    Ok(match same {
+        Same::Unknown(_) => earlier.has_committed()?,
+        // A different collection is refused later.
+        Same::Yes(_) | Same::No(_) => true,
+    })
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::clear::ClearRequest;
+use crate::commands::clear::ClearOptions;
 use crate::commands::identity::{MAX_FIRST_WITNESSES, Witness};
 use crate::commands::lookup::Found;
 use crate::commands::reconcile;
@@ -25,7 +25,7 @@ impl Selected {
     /// Reads the objects in these tenants, whose objects were counted. Nothing is read if everything is selected.
     pub async fn look(
         session: &Session,
-        request: &ClearRequest,
+        request: &ClearOptions,
         (client, found): (&Arc<Client>, &Found),
         counts: &[(Tenant, u64)],
         server_time: Option<i64>,

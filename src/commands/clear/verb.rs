@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::commands::clear::facts::{Check, ClearFacts, Left, Stage};
 use crate::commands::clear::plan::MAX_ACTIVATED;
 use crate::commands::clear::recreate::Recreation;
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearRequest};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::identity::Guard;
 use crate::commands::identity::replicas;
 use crate::commands::identity::{LastDeletion, first_witnesses};
@@ -30,7 +30,7 @@ use crate::weaviate::{
 
 pub(super) struct Clear<'a> {
     pub(super) session: &'a Session,
-    pub(super) request: ClearRequest,
+    pub(super) request: ClearOptions,
     pub(super) folder: Arc<JobFolder>,
     pub(super) state: State,
     pub(super) client: Arc<Client>,

@@ -4,51 +4,48 @@ use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::looked::Looked;
 use crate::commands::identity::{as_source, check_address};
 use crate::commands::session::notes::began;
-use crate::commands::session::{Outcome, Session, Unfinished, earlier_outcome};
+use crate::commands::session::{Outcome, Session, earlier_outcome};
 use crate::commands::target::changes_since;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::Identity;
 use crate::journal::State;
 use crate::model::Tenant;
 use crate::weaviate::Collection;
 
-/// The result of the finished job, if there is one. A merge is never repeated: it copies again what has changed.
+/// The result of the finished job. A merge is never repeated: it copies again what has changed.
 pub(super) async fn answer_again(
     session: &Session,
-    identity: &Identity,
     group: &[Looked],
+    state: &State,
 ) -> Result<Option<Outcome>> {
+    let identity = &state.spec.identity;
     let are_new = group
         .iter()
         .all(|it| !matches!(it.there, Collection::Found(_)));
-    if are_new || session.unfinished != Unfinished::Resume || identity.merge {
+    if are_new || session.is_dry_run || identity.merge {
         return Ok(None);
     }
-    let Some(state) = session.last_finished(identity)? else {
-        return Ok(None);
-    };
     let mut differing = 0;
     for looked in group {
         let request = &looked.request;
         if request.switch_alias.is_some() && looked.aliased.as_ref() != Some(&request.name) {
-            return Err(changed(looked, &state, "the alias does not lead to it"));
+            return Err(changed(looked, state, "the alias does not lead to it"));
         }
         if request.block_writes.is_some_and(|block| block.stays) {
-            check_still_blocked(session, looked, &state).await?;
+            check_still_blocked(session, looked, state).await?;
         }
-        differing += count_differences(session, looked, &state).await?;
+        differing += count_differences(session, looked, state).await?;
         if differing > state.tally.rejected {
             let what = format!("they differ in {}", counted(differing, "object"));
-            return Err(changed(looked, &state, &what));
+            return Err(changed(looked, state, &what));
         }
     }
     session.reporter.event(&Event::Note(&format!(
         "job {} already copied `{}`; nothing to do",
         state.job, identity.source
     )));
-    Ok(Some(earlier_outcome(session, &state)?))
+    Ok(Some(earlier_outcome(session, state)?))
 }
 
 /// With `--leave-blocked`, success means that the source refuses writes. A restart of its server ends that.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::copy::CopyRequest;
+use crate::commands::copy::CopyOptions;
 use crate::commands::key_merge::{KeyMerge, Pair};
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
@@ -179,7 +179,7 @@ pub(super) struct Comparison {
 impl Comparison {
     pub fn new(
         session: &Session,
-        request: &CopyRequest,
+        request: &CopyOptions,
         (source, definition): (&Arc<Client>, &Definition),
         (target, made): (&Arc<Client>, &Definition),
         (tenants, renames): (&[Tenant], Renames),

@@ -119,8 +119,8 @@ impl Member<'_> {
             false => Vec::new(),
         };
         let part = CopiedPart {
-            source: end(&self.request.source, &self.request.collection),
-            target: end(&self.request.target, &self.request.name),
+            source: end(&self.source_server.connection, &self.request.collection),
+            target: end(&self.target_server.connection, &self.request.name),
             selection: Selection {
                 tenants,
                 without_vectors: self.request.skip_vectors,

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::copy::CopyRequest;
+use crate::commands::copy::CopyOptions;
 use crate::commands::copy::plan::alias;
-use crate::commands::copy::request::first;
 use crate::commands::lookup::Found;
 use crate::commands::obligations::definition::active;
+use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::source::Seen;
 use crate::commands::target::{
@@ -25,6 +25,7 @@ use crate::weaviate::{
 };
 
 /// Both servers and the definition of the source.
+#[derive(Clone)]
 pub(super) struct Ends {
     pub source: Arc<Client>,
     pub found: Found,
@@ -35,11 +36,15 @@ pub(super) struct Ends {
 
 impl Ends {
     /// Connects to both servers and finds each source.
-    pub async fn connect(session: &Session, requests: &[CopyRequest]) -> Result<Vec<Self>> {
-        let source = Arc::new(Client::new(&first(requests)?.source, Role::Source)?);
-        let target = Arc::new(Client::new(&first(requests)?.target, Role::Target)?);
+    pub async fn connect(
+        session: &Session,
+        source: &Server,
+        target: &Server,
+        requests: &[CopyOptions],
+    ) -> Result<Vec<Self>> {
+        let (source, target) = (source.client(Role::Source)?, target.client(Role::Target)?);
         let writes_source =
-            |one: &&CopyRequest| requests.iter().any(|it| it.collection == one.name);
+            |one: &&CopyOptions| requests.iter().any(|it| it.collection == one.name);
         if source.address() == target.address()
             && let Some(request) = requests.iter().find(writes_source)
         {
@@ -55,7 +60,7 @@ impl Ends {
         }
         let source_version = lookup::version_and_grpc(session, &source).await?;
         let mut sources = Vec::new();
-        for CopyRequest { collection, .. } in requests {
+        for CopyOptions { collection, .. } in requests {
             sources.push(
                 lookup::look_for(session, &source, collection, source_version.clone()).await?,
             );
@@ -81,9 +86,9 @@ pub(super) struct Known {
 }
 
 /// What is known about both ends before anything is written.
-pub(super) struct Looked {
-    pub request: CopyRequest,
-    pub ends: Ends,
+pub(in crate::commands) struct Looked {
+    pub request: CopyOptions,
+    pub(super) ends: Ends,
     pub seen: Seen,
     /// The selected part of the source.
     pub selection: Selection,
@@ -103,9 +108,9 @@ pub(super) struct Looked {
 
 impl Looked {
     /// Inspects both ends of each collection. `known` is empty without an unfinished job.
-    pub async fn all(
+    pub(super) async fn all(
         session: &Session,
-        requests: &[CopyRequest],
+        requests: &[CopyOptions],
         ends: Vec<Ends>,
         known: Vec<Known>,
     ) -> Result<Vec<Self>> {
@@ -123,7 +128,7 @@ impl Looked {
 
     async fn look(
         session: &Session,
-        request: &CopyRequest,
+        request: &CopyOptions,
         ends: Ends,
         earlier: Known,
         renames: Renames,
@@ -191,7 +196,7 @@ impl Looked {
     }
 
     fn warn_of_partial_move(&self, session: &Session) {
-        let CopyRequest {
+        let CopyOptions {
             subset,
             collection,
             switch_alias,
@@ -325,7 +330,7 @@ impl Looked {
 }
 
 /// The definition of the source with the new name and the user's changes.
-fn wanted(request: &CopyRequest, source: &Definition, renames: &Renames) -> Result<Wanted> {
+fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Result<Wanted> {
     let definition = request.subset.narrow(with_names(source, renames)?)?;
     let mut wanted = request.reshape.apply(&definition, &request.name)?;
     if request.skip_references {
@@ -334,7 +339,7 @@ fn wanted(request: &CopyRequest, source: &Definition, renames: &Renames) -> Resu
     Ok(wanted)
 }
 
-fn refuse_reference(request: &CopyRequest, client: &Client, bad: &BadReference) -> Error {
+fn refuse_reference(request: &CopyOptions, client: &Client, bad: &BadReference) -> Error {
     let (name, target) = (&request.name, &bad.target);
     let why = match bad.is_there {
         true => format!("has tenants, and `{name}` has none"),

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::commands::copy::CopyRequest;
+use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
 use crate::commands::copy::request::{ALIAS, COPIES_ALIASES, is_reshaped};
 use crate::commands::copy::source::WrittenObjects;
 use crate::commands::identity::Guard;
+use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::source::{Seen, list_aliases};
 use crate::commands::target::{
@@ -17,7 +18,7 @@ use crate::commands::target::{
 use crate::commands::tenants::activation::{ActivatingSource, UNCOUNTED};
 use crate::commands::{lookup, obligations, reconcile};
 use crate::count::counted;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::format::Shape;
 use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
@@ -38,7 +39,9 @@ pub(super) struct Member<'a> {
     /// Its number in the group.
     pub number: job::Member,
     pub session: &'a Session,
-    pub request: CopyRequest,
+    pub request: CopyOptions,
+    pub source_server: &'a Server,
+    pub target_server: &'a Server,
     pub source: Arc<Client>,
     /// The version of the source's server.
     pub source_version: String,
@@ -329,11 +332,5 @@ impl Member<'_> {
     pub async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
         let ends = (&*self.target.folder, &*self.source);
         obligations::settle_after(outcome, self.session, ends, &self.source_guard).await
-    }
-
-    /// Removes the created collection if it is still empty, after a refusal.
-    pub async fn take_back(&self, refused: &Error) -> Result<()> {
-        self.target.take_back(refused).await?;
-        self.target.disclaim().await
     }
 }

@@ -1,9 +1,10 @@
 //! `col copy`: copies collections to other names or another server, without an archive in between.
 
 mod already_done;
+mod cancel;
 mod changes;
 mod checks;
-mod claim;
+mod earlier;
 mod facts;
 mod looked;
 mod member;
@@ -11,92 +12,39 @@ mod migration;
 mod plan;
 mod report;
 mod request;
-mod resume;
 mod source;
 mod tenants;
 mod verb;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
-use super::identity::Guard;
-use super::session::{self, Claimed, Outcome, Session};
-use super::source::{Inactive, Reads};
-use super::subset::Subset;
-use super::target::{Reshape, Rules, Target, Words, subject_of, with_complete};
-use crate::commands::session::Running;
-use crate::error::{Error, Result};
+use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
+use super::identity::{Guard, as_source, check_address, note_source};
+use super::question::{Question, Risk};
+use super::request::{BlockWrites, CopyOptions, Work};
+use super::server::Server;
+use super::session::notes::SERVER_TIME;
+use super::session::{self, Claimed, Outcome, Running, Session};
+use super::source::Reads;
+use super::target::{
+    self, Rules, Target, Words, encode_definitions, subject_of, take_back_all, with_complete,
+};
+use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Identity};
-use crate::journal::Reached;
+use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 use crate::sync::Mutex;
-use crate::weaviate::Connection;
-use already_done::answer_again;
-use claim::{check_earlier, claim, look_for_earlier};
+pub(super) use cancel::cancel;
 use looked::{Ends, Looked};
 use member::Member;
-use plan::plan;
-pub use plan::questions::{CopyAnswer, copy_questions};
-pub use resume::{cancel_copy, resume_copy};
+use plan::{alias, plan};
+use request::first;
+pub(super) use request::with_noted_wishes;
 use verb::Copy;
 
-/// What `col copy` was asked for, for one collection.
-#[derive(Clone, Debug)]
-pub struct CopyRequest {
-    /// The server of the source.
-    pub source: Connection,
-    /// How the source is reached; a new job records it.
-    pub source_reached: Option<Reached>,
-    /// The name of the source.
-    pub collection: CollectionName,
-    /// The server of the target.
-    pub target: Connection,
-    /// The name of the target.
-    pub name: CollectionName,
-    /// The selected tenants, as names or patterns; empty means all.
-    pub tenants: Vec<String>,
-    /// What happens to selected tenants that are inactive.
-    pub inactive: Inactive,
-    /// The selected objects and properties.
-    pub subset: Subset,
-    /// True to leave vectors out.
-    pub skip_vectors: bool,
-    /// True to let the target's server compute missing vectors.
-    pub revectorize: bool,
-    /// Leave cross-references out, and the properties that hold them.
-    pub skip_references: bool,
-    /// True to write to an existing collection.
-    pub merge: bool,
-    /// What happens to existing objects that differ.
-    pub on_conflict: ConflictPolicy,
-    /// True to continue if the server creates the definition with differences or does not support some settings.
-    pub force_schema: bool,
-    /// The user's changes to the definition.
-    pub reshape: Reshape,
-    /// True to compare every object afterwards.
-    pub verify: bool,
-    /// True to copy what was changed in the source in the meantime.
-    pub catch_up: bool,
-    /// The alias that leads to the target at the end.
-    pub switch_alias: Option<String>,
-    /// Set to block writes to the source while the last changes are copied.
-    pub block_writes: Option<BlockWrites>,
-}
-
-/// How writes to the source are blocked at the end of a copy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BlockWrites {
-    /// If the last changes are not copied within this time, writes are allowed again and the run stops.
-    pub at_most: Duration,
-    /// True to leave the source blocked after success.
-    pub stays: bool,
-    /// How long the source stays blocked after an alias was switched; `None` to choose by the server.
-    pub drain: Option<Duration>,
-}
-
-impl CopyRequest {
+impl CopyOptions {
     fn reads(&self) -> Reads<'_> {
         Reads {
             collection: &self.collection,
@@ -132,80 +80,239 @@ impl CopyRequest {
     }
 }
 
-/// Copies a collection: its definition, tenants with their states, objects, references and aliases. Objects that were
-/// changed in the source in the meantime are counted.
-pub async fn copy(session: &Session, request: &CopyRequest) -> Result<Outcome> {
-    copy_group(session, std::slice::from_ref(request)).await
-}
-
-/// Copies collections as one job: first all definitions, then all objects, then all references. The requests may differ
-/// only in their names and aliases. Their order is part of the job's identity.
-pub async fn copy_group(session: &Session, requests: &[CopyRequest]) -> Result<Outcome> {
-    copy_as(session, requests, request::identity(requests)?).await
-}
-
-fn copy_as<'a>(
-    session: &'a Session,
-    requests: &'a [CopyRequest],
-    identity: Identity,
+/// Copies collections as one job: first all definitions, then all objects, then all references, at last tenant states and
+/// aliases. The requests may differ only in their names and aliases. Their order is part of the job's identity.
+pub(super) fn copy<'a>(
+    driver: &'a Driver<'a>,
+    source: &'a Server,
+    target: &'a Server,
+    requests: &'a [CopyOptions],
 ) -> Running<'a, Outcome> {
-    Box::pin(look_and_copy(session, requests, identity))
+    Box::pin(async move {
+        let mut operation =
+            CopyOperation::connect(driver.session, source, target, requests).await?;
+        driver.drive(&mut operation).await
+    })
 }
 
-async fn look_and_copy(
-    session: &Session,
-    requests: &[CopyRequest],
+pub(super) struct CopyOperation<'a> {
+    session: &'a Session,
+    source: &'a Server,
+    target: &'a Server,
+    requests: Vec<CopyOptions>,
     identity: Identity,
-) -> Result<Outcome> {
-    let _claim = session.claim(&identity)?;
-    let ends = Ends::connect(session, requests).await?;
-    let earlier = Box::pin(look_for_earlier(session, requests, &identity, &ends)).await?;
-    let known = earlier.as_ref().map(|it| it.known(requests)).transpose()?;
-    let mut group = Looked::all(session, requests, ends, known.unwrap_or_default()).await?;
-    plan::blocked_writes::estimate(session, &mut group).await?;
-    if session.is_dry_run {
-        for looked in &group {
-            Box::pin(plan::dry_run::dry_run(session, &identity, looked, &group)).await?;
+    /// One for each request.
+    ends: Vec<Ends>,
+}
+
+impl<'a> CopyOperation<'a> {
+    /// Connects to both servers and finds each source.
+    pub async fn connect(
+        session: &'a Session,
+        source: &'a Server,
+        target: &'a Server,
+        requests: &[CopyOptions],
+    ) -> Result<Self> {
+        let follows = |it: &&CopyOptions| it.catch_up || it.block_writes.is_some();
+        if requests
+            .iter()
+            .filter(follows)
+            .any(|it| it.on_conflict != ConflictPolicy::Overwrite)
+        {
+            return Err(Error::new(
+                Kind::Usage,
+                "--catch-up and --block-writes replace what was changed, so they can be used only with --on-conflict overwrite",
+            ));
         }
-        Box::pin(check_earlier(session, &identity, &group)).await?;
-        return Ok(Outcome::default());
+        Ok(CopyOperation {
+            identity: request::identity(requests)?,
+            ends: Ends::connect(session, source, target, requests).await?,
+            requests: requests.to_vec(),
+            session,
+            source,
+            target,
+        })
     }
-    if earlier.is_none()
-        && let Some(outcome) = Box::pin(answer_again(session, &identity, &group)).await?
-    {
-        return Ok(outcome);
-    }
-    for looked in &group {
-        session.show_plan(&plan(looked));
-        plan::blocked_writes::check_estimate(looked)?;
-        looked.check(session, &group).await?;
-        if earlier.is_none() {
-            looked.check_not_in_use()?;
-            plan::questions::check_cost(looked)?;
-        }
-    }
-    note_servers(session, &request::first(&group)?.ends);
-    let subject = subject_of(&identity.targets().collect::<Vec<&str>>());
-    let claimed = Box::pin(claim(session, identity, &group, earlier)).await?;
-    let verb = verb(session, group, &claimed)?;
-    let run = Box::pin(session.run(&verb, claimed, &subject));
-    let outcome =
-        migration::pause::with_heartbeat(&request::first(&verb.members)?.target, run).await;
-    for member in &verb.members {
-        member.put_tenants_back(&outcome).await?;
-    }
-    match outcome {
-        Ok(summary) => verb.complete_report().map(|()| summary.into()),
-        Err(error) => Err(give_up(verb, error).await),
+
+    /// Both servers.
+    fn servers(&self) -> Result<&Ends> {
+        first(&self.ends)
     }
 }
 
-/// Names both servers if they differ, because either address may come from the environment.
-fn note_servers(session: &Session, ends: &Ends) {
-    let (source, target) = (ends.source.address(), ends.target.address());
-    if source != target {
-        let note = format!("the copy reads from {source} and writes to {target}");
-        session.reporter.event(&Event::Note(&note));
+impl Operation for CopyOperation<'_> {
+    type Plan = Vec<Looked>;
+
+    fn key(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn check_addresses(&self, job: &State) -> Result<()> {
+        check_address(self.session, job, &self.servers()?.target)?;
+        check_address(self.session, &as_source(job)?, &self.servers()?.source)
+    }
+
+    async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
+        let Ends {
+            target, version, ..
+        } = self.servers()?;
+        alias::check_not_switched(self.session, target, &earlier.state).await?;
+        target::restart_questions(self.session, target, version, earlier, Words::COPY).await
+    }
+
+    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+        earlier.check_settings(self.session, &self.identity)?;
+        for (member, (request, ends)) in (0..).zip(self.requests.iter().zip(&self.ends)) {
+            self.recognise_one_source(member, request, ends, earlier)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<Looked>> {
+        let known = match earlier.filter(|it| !it.is_refused()) {
+            Some(earlier) => earlier::known(earlier, &self.requests)?,
+            None => Vec::new(),
+        };
+        let mut group = Looked::all(self.session, &self.requests, self.ends.clone(), known).await?;
+        plan::blocked_writes::estimate(self.session, &mut group).await?;
+        Ok(group)
+    }
+
+    async fn repeat(&self, group: &Vec<Looked>, finished: &State) -> Result<Option<Outcome>> {
+        already_done::answer_again(self.session, group, finished).await
+    }
+
+    async fn dry_run(&self, group: &Vec<Looked>, earlier: Option<&Earlier>) -> Result<()> {
+        for looked in group {
+            plan::dry_run::dry_run(self.session, looked, group, earlier.is_some()).await?;
+        }
+        match earlier.filter(|it| !it.is_refused()) {
+            Some(earlier) => earlier::check_in_dry_run(self.session, group, earlier).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn questions(
+        &self,
+        group: &Vec<Looked>,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Question>> {
+        plan::questions::questions(self.session, group, earlier).await
+    }
+
+    fn accept(&mut self, group: &mut Vec<Looked>, risk: &Risk) {
+        let planned = group.iter_mut().map(|looked| &mut looked.request);
+        for request in planned.chain(&mut self.requests) {
+            request.revectorize |= matches!(risk, Risk::Cost(_));
+        }
+    }
+
+    async fn check(&mut self, group: &Vec<Looked>, earlier: Option<&Earlier>) -> Result<()> {
+        let session = self.session;
+        for looked in group {
+            session.show_plan(&plan(looked));
+            plan::blocked_writes::check_estimate(looked)?;
+            looked.check(session, group).await?;
+            if earlier.is_none() {
+                looked.check_not_in_use()?;
+                plan::questions::check_cost(looked)?;
+            }
+        }
+        // Either address may come from the environment.
+        let (source, target) = (
+            self.servers()?.source.address(),
+            self.servers()?.target.address(),
+        );
+        if source != target {
+            let note = format!("the copy reads from {source} and writes to {target}");
+            session.reporter.event(&Event::Note(&note));
+        }
+        Ok(())
+    }
+
+    async fn recognise(&self, group: &Vec<Looked>, earlier: &Earlier) -> Result<Fate> {
+        let fate = earlier::recognise_targets(self.session, group, earlier).await?;
+        if fate == Fate::Continues {
+            earlier::check_may_resume(self.session, group, &earlier.state).await?;
+            earlier
+                .folder
+                .update_state(|state| note_wishes(group, state))?;
+        }
+        Ok(fate)
+    }
+
+    async fn make_room(
+        &self,
+        group: &mut Vec<Looked>,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Obligation>> {
+        if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
+            earlier::check_may_restart(self.session, group, &earlier.state).await?;
+        }
+        let targets = group.iter().map(|looked| looked.existing(self.session));
+        target::make_room(targets.collect(), earlier).await
+    }
+
+    fn work(&self) -> Work {
+        Work::Copy(self.requests.clone())
+    }
+
+    async fn begin(&self, group: &mut Vec<Looked>, new: NewJob<'_>) -> Result<Claimed> {
+        let (group, ends) = (&*group, self.servers()?);
+        let mut marks = Vec::new();
+        for looked in group {
+            let name = &looked.request.collection;
+            let found = looked.seen.marks(self.session, name, &ends.source).await?;
+            marks.push(found.at_source(&self.identity, name));
+        }
+        let fill = |folder: &JobFolder| {
+            marks.iter().try_for_each(|marks| marks.save(folder))?;
+            folder.save_definition(&encode_definitions(
+                group.iter().map(|it| &it.wanted.definition),
+            ))
+        };
+        // The number of selected objects and of those in inactive tenants is unknown.
+        let is_known =
+            |it: &Looked| it.seen.to_activate.is_empty() && !it.request.subset.selects_objects();
+        let server_time = first(group)?.seen.server_time;
+        new.create(self.identity.clone(), fill, |state| {
+            let total = || group.iter().map(|it| it.seen.count).sum();
+            state.total = group.iter().all(is_known).then(total);
+            state.address = Some(ends.target.address().to_owned());
+            note_source(state, &ends.source, self.source.reached.as_ref());
+            note_wishes(group, state);
+            for (member, looked) in (0..).zip(group) {
+                if let Some(name) = &looked.aliased {
+                    request::ALIASED
+                        .of_member(member)
+                        .set(state, &name.to_string());
+                }
+            }
+            if let Some(time) = server_time {
+                SERVER_TIME.set(state, &time);
+            }
+        })
+    }
+
+    async fn run(&mut self, group: Vec<Looked>, claimed: Claimed) -> Result<Outcome> {
+        let subject = subject_of(&self.identity.targets().collect::<Vec<&str>>());
+        let verb = verb(self, group, &claimed)?;
+        let run = Box::pin(self.session.run(&verb, claimed, &subject));
+        let outcome = migration::pause::with_heartbeat(&first(&verb.members)?.target, run).await;
+        for member in &verb.members {
+            member.put_tenants_back(&outcome).await?;
+        }
+        match outcome {
+            Ok(summary) => verb.complete_report().map(|()| summary.into()),
+            Err(error) => Err(give_up(verb, error).await),
+        }
+    }
+}
+
+fn note_wishes(group: &[Looked], state: &mut State) {
+    for (member, looked) in (0..).zip(group) {
+        request::note(&looked.request, member, state);
     }
 }
 
@@ -221,27 +328,22 @@ async fn give_up(verb: Copy<'_>, error: Error) -> Error {
             ("copy", folder.id()),
         );
     }
-    if session::is_refusal(&error) || session::is_forbidden(&error) {
-        for member in &verb.members {
-            // The key may be allowed to create a collection and not to delete it: then the job keeps its obligations.
-            if let Err(failed) = member.take_back(&error).await {
-                session.warn(&format!(
-                    "the new collection could not be deleted: {failed}"
-                ));
-            }
-        }
-    }
+    take_back_all(verb.members.iter().map(|it| &it.target).collect(), &error).await;
     drop(verb);
     session.forget_refused(folder, error, |folder, _| folder.remove())
 }
 
-fn verb<'a>(session: &'a Session, group: Vec<Looked>, claimed: &Claimed) -> Result<Copy<'a>> {
+fn verb<'a>(
+    operation: &CopyOperation<'a>,
+    group: Vec<Looked>,
+    claimed: &Claimed,
+) -> Result<Copy<'a>> {
     let members = (0..)
         .zip(group)
-        .map(|(number, looked)| member(session, number, looked, claimed));
+        .map(|(number, looked)| member(operation, number, looked, claimed));
     let state = &claimed.state;
     Ok(Copy {
-        session,
+        session: operation.session,
         members: members.collect::<Result<_>>()?,
         folder: claimed.folder.clone(),
         moves_together: request::switches_aliases(state) || request::block_writes(state)?.is_some(),
@@ -251,12 +353,12 @@ fn verb<'a>(session: &'a Session, group: Vec<Looked>, claimed: &Claimed) -> Resu
 }
 
 fn member<'a>(
-    session: &'a Session,
+    operation: &CopyOperation<'a>,
     number: job::Member,
     looked: Looked,
     claimed: &Claimed,
 ) -> Result<Member<'a>> {
-    let request = &looked.request;
+    let (session, request) = (operation.session, &looked.request);
     let (folder, state) = (&claimed.folder, &claimed.state);
     let (source, target) = (looked.ends.source, looked.ends.target);
     let source_name = request.collection.clone();
@@ -267,6 +369,8 @@ fn member<'a>(
         number,
         session,
         request: request.clone(),
+        source_server: operation.source,
+        target_server: operation.target,
         source,
         source_version: looked.ends.found.version,
         source_definition: looked.ends.found.definition,

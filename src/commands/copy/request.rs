@@ -1,20 +1,16 @@
-//! The identity of a copy, and the request that is rebuilt from it to resume the job.
+//! What the state of a copy says about its request: the identity, and the wishes that hold for all later runs.
 
 use std::time::Duration;
 
 use serde_json::json;
 
-use crate::commands::copy::{BlockWrites, CopyRequest};
-use crate::commands::session::Session;
-use crate::commands::source::Inactive;
-use crate::commands::subset::Subset;
+use crate::commands::copy::{BlockWrites, CopyOptions};
 use crate::commands::target::Reshape;
 use crate::commands::verify::stage;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
 use crate::journal::{Flag, Note, State};
-use crate::model::{CollectionName, Definition};
-use crate::weaviate::Connection;
+use crate::model::Definition;
 
 /// A setting of the identity: the hash of the user's changes to the definition.
 const DEFINITION: &str = "definition";
@@ -41,7 +37,7 @@ const LEAVE_BLOCKED: Flag = Flag::named("leave blocked");
 const REVECTORIZE: Flag = Flag::named("revectorize");
 
 /// What a later run of the job must match.
-pub(super) fn identity(requests: &[CopyRequest]) -> Result<Identity> {
+pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     let request = first(requests)?;
     let sources: Vec<String> = requests
         .iter()
@@ -50,9 +46,9 @@ pub(super) fn identity(requests: &[CopyRequest]) -> Result<Identity> {
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
     let mut settings: Vec<(String, String)> = request.inactive.setting().into_iter().collect();
-    if !request.reshape.is_empty() {
-        settings.push((DEFINITION.to_owned(), hash_of(&request.reshape)));
-    }
+    let hash = (!request.reshape.is_empty()).then(|| hash_of(&request.reshape));
+    let hash = hash.or_else(|| request.reshape_hash.clone());
+    settings.extend(hash.map(|hash| (DEFINITION.to_owned(), hash)));
     if request.skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
@@ -80,12 +76,7 @@ pub(super) fn first<T>(group: &[T]) -> Result<&T> {
 
 /// True if the user has changed the definitions.
 pub(super) fn is_reshaped(state: &State) -> bool {
-    state
-        .spec
-        .identity
-        .settings
-        .iter()
-        .any(|(name, _)| name == DEFINITION)
+    state.spec.identity.setting(DEFINITION).is_some()
 }
 
 /// True if any run has named an alias for one of the collections.
@@ -106,7 +97,7 @@ fn hash_of(reshape: &Reshape) -> String {
 }
 
 /// Records what the identity does not hold.
-pub(super) fn note(request: &CopyRequest, member: Member, state: &mut State) {
+pub(super) fn note(request: &CopyOptions, member: Member, state: &mut State) {
     if request.verify {
         stage::WANTED.set(state);
     }
@@ -144,39 +135,17 @@ pub(super) fn block_writes(state: &State) -> Result<Option<BlockWrites>> {
     }))
 }
 
-/// The requests as the job recorded them. The job itself knows its definition and whether to verify.
-pub(super) fn requests(
-    session: &Session,
+/// Adds what any run of the job has asked for.
+pub(in crate::commands) fn with_noted_wishes(
+    request: &mut CopyOptions,
+    member: Member,
     state: &State,
-    source: &Connection,
-    target: &Connection,
-) -> Result<Vec<CopyRequest>> {
-    let identity = &state.spec.identity;
-    let subset = Subset::of(session, state)?;
-    let names = identity.source.split(", ").zip(identity.targets());
-    let request = |(member, (collection, name))| {
-        Ok(CopyRequest {
-            source: source.clone(),
-            source_reached: state.source_reached.clone(),
-            collection: CollectionName::parse(collection)?,
-            target: target.clone(),
-            name: CollectionName::parse(name)?,
-            tenants: identity.tenants.clone(),
-            inactive: Inactive::of(identity),
-            subset: subset.clone(),
-            skip_vectors: !identity.with_vectors,
-            revectorize: REVECTORIZE.is_in(state),
-            skip_references: identity.settings.iter().any(|(name, _)| name == REFERENCES),
-            merge: identity.merge,
-            on_conflict: identity.conflict,
-            force_schema: FORCE_SCHEMA.is_in(state),
-            reshape: Reshape::default(),
-            verify: false,
-            catch_up: CATCH_UP.is_in(state),
-            switch_alias: ALIAS.of_member(member).of(state)?,
-            // The job itself knows whether and how it blocks writes.
-            block_writes: None,
-        })
-    };
-    (0..).zip(names).map(request).collect()
+) -> Result<()> {
+    request.verify |= stage::WANTED.is_in(state);
+    request.force_schema |= FORCE_SCHEMA.is_in(state);
+    request.revectorize |= REVECTORIZE.is_in(state);
+    request.catch_up |= CATCH_UP.is_in(state);
+    request.switch_alias = ALIAS.of_member(member).of(state)?;
+    request.block_writes = block_writes(state)?;
+    Ok(())
 }

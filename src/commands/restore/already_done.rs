@@ -1,12 +1,10 @@
 //! Repeats the result of a finished restore if the target collection is unchanged since then.
 
-use tokio::sync::OnceCell;
-
 use crate::commands::diff::RestoredPart;
-use crate::commands::restore::{Looked, RestoreRequest};
+use crate::commands::restore::Looked;
 use crate::commands::session::add_to_report;
 use crate::commands::session::earlier_outcome;
-use crate::commands::session::{Outcome, Session, Unfinished};
+use crate::commands::session::{Outcome, Session};
 use crate::commands::target::changes_since;
 use crate::commands::verify::stage;
 use crate::commands::{diff, reconcile};
@@ -14,26 +12,20 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::State;
 use crate::model::CollectionName;
+use crate::weaviate::Client;
 
-/// The result of the finished job, if there is one.
+/// The result of the finished job.
 pub(super) async fn answer_again(
     session: &Session,
-    requests: &[RestoreRequest],
+    client: &Client,
     group: &[Looked],
-) -> Result<Option<Outcome>> {
-    let first = Looked::first(group)?;
-    let identity = &first.identity;
-    if session.unfinished != Unfinished::Resume || session.unfinished(identity)?.is_some() {
-        return Ok(None);
-    }
-    let Some(state) = session.last_finished(identity)? else {
-        return Ok(None);
-    };
+    state: &State,
+) -> Result<Outcome> {
     if let Some(began) = state.address.as_deref()
-        && began != first.client.address()
+        && began != client.address()
         && !session.is_moved
     {
-        let here = first.client.address();
+        let here = client.address();
         let (job, target) = (&state.job, &state.spec.identity.target);
         let what =
             format!("job {job} restored `{target}` at {began}, and this run connects to {here}");
@@ -42,7 +34,7 @@ pub(super) async fn answer_again(
             .with_hint(format!("pass --restart to restore it at {here}, too")));
     }
     for looked in group {
-        check_is_as_left(session, looked, &state).await?;
+        check_is_as_left(session, looked, state).await?;
     }
     let archives = match group {
         [_] => "this archive",
@@ -52,14 +44,15 @@ pub(super) async fn answer_again(
         "job {} already restored {archives}; nothing to do",
         state.job
     )));
-    let mut outcome = earlier_outcome(session, &state)?;
-    for (request, looked) in requests.iter().zip(group) {
+    let mut outcome = earlier_outcome(session, state)?;
+    for looked in group {
+        let request = &looked.request;
         let is_wanted = request.verify && request.moves_objects(&looked.archive);
         if is_wanted && !session.is_dry_run {
-            verify_now(session, request, looked, &state, &mut outcome).await?;
+            verify_now(session, looked, state, &mut outcome).await?;
         }
     }
-    Ok(Some(outcome))
+    Ok(outcome)
 }
 
 async fn check_is_as_left(session: &Session, looked: &Looked, state: &State) -> Result<()> {
@@ -86,23 +79,18 @@ fn changed_since(name: &CollectionName, state: &State, why: &str) -> Error {
 /// the result as its own.
 async fn verify_now(
     session: &Session,
-    request: &RestoreRequest,
     looked: &Looked,
     state: &State,
     outcome: &mut Outcome,
 ) -> Result<()> {
     let folder = session.state.open_job(&state.job)?;
     let rejected = reconcile::read_rejected(&folder, looked.member)?;
-    let contents = OnceCell::new();
-    let taken = looked
-        .precheck(session, request, &contents)
-        .inspect()
-        .await?;
+    let (request, taken) = (&looked.request, looked.precheck(session).inspect().await?);
     let part = RestoredPart {
         archive: looked.archive.clone(),
         selection: taken.selection,
         definition: looked.fitted.definition.clone(),
-        connection: &request.connection,
+        connection: &looked.server.connection,
         renames: looked.renames.clone(),
         name: &looked.name,
         rejected,

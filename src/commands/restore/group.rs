@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::archive::Archive;
 use crate::commands::restore::request::{Part, identity};
-use crate::commands::restore::{Looked, RestoreRequest};
+use crate::commands::restore::{Looked, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::commands::target::bad_reference;
 use crate::error::{Error, Kind, Result};
@@ -21,11 +21,14 @@ pub(super) struct Group {
 
 impl Group {
     /// Opens the archives.
-    pub fn of(session: &Session, requests: &[RestoreRequest]) -> Result<Self> {
+    pub fn of(session: &Session, requests: &[RestoreOptions]) -> Result<Self> {
         let policy = session.context().policy;
         let (mut archives, mut pairs) = (Vec::new(), Vec::new());
         for request in requests {
-            let archive = Archive::open_as_told(&request.archive, &policy, &request.reading)?;
+            let archive = match &request.opened {
+                Some(archive) => archive.clone(),
+                None => Archive::open_as_told(&request.archive, &policy, &request.reading)?,
+            };
             let name = request.name_for(&archive);
             pairs.push((archive.header().collection.clone(), name.clone()));
             archives.push((archive, name));
@@ -64,12 +67,15 @@ impl Group {
 /// Refuses `--tenant` if it would select everything. A group may include collections without tenants that the others refer
 /// to.
 pub(super) fn check_has_tenants(group: &[Looked]) -> Result<()> {
+    let Some(first) = group.first().filter(|it| !it.request.tenants.is_empty()) else {
+        return Ok(());
+    };
     for looked in group {
         if looked.wanted.definition.has_tenants()? {
             return Ok(());
         }
     }
-    let name = &Looked::first(group)?.name;
+    let name = &first.name;
     Err(Error::new(
         Kind::Usage,
         format!("collection `{name}` has no tenants; --tenant does not apply"),
@@ -105,20 +111,18 @@ pub(super) async fn check_references(session: &Session, group: &[Looked]) -> Res
     Ok(())
 }
 
-/// The archives whose collections refer to one that is neither restored with them nor on the server, directly or through
-/// others, by their places. They have to wait where other archives of the same command cannot be read.
-pub async fn without_targets(
-    session: &Session,
-    requests: &[RestoreRequest],
-) -> Result<Vec<(usize, Error)>> {
-    let mut group = Looked::all(session, requests).await?;
-    let mut found = Vec::new();
-    while let Err(error) = check_references(session, &group).await {
-        let Some(member) = error.member() else {
-            return Err(error);
-        };
-        group.retain(|looked| looked.member != member);
-        found.push((member as usize, error));
+impl RestoreOperation<'_> {
+    /// The archives whose collections refer to one that is neither restored with them nor on the server, directly or
+    /// through others, by their places. They have to wait where other archives of the same command cannot be read.
+    pub async fn without_targets(&self) -> Result<Vec<(usize, Error)>> {
+        let (mut group, mut found) = (self.look().await?, Vec::new());
+        while let Err(error) = check_references(self.session, &group).await {
+            let Some(member) = error.member() else {
+                return Err(error);
+            };
+            group.retain(|looked| looked.member != member);
+            found.push((member as usize, error));
+        }
+        Ok(found)
     }
-    Ok(found)
 }

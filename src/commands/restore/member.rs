@@ -8,13 +8,14 @@ use tokio::sync::OnceCell;
 use crate::archive::{Archive, ArchiveSource, Contents, Selection};
 use crate::commands::diff::{Change, Comparison, Difference, RestoredPart};
 use crate::commands::identity::replicas;
-use crate::commands::restore::RestoreRequest;
+use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::contents;
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::precheck::{Precheck, Taken};
 use crate::commands::restore::references::ReferenceSource;
+use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::target::{
     Aliases, ConflictSink, ContentHasher, ExistingObjects, Target, Words, refuse_conflict,
@@ -34,7 +35,8 @@ use crate::weaviate::{
 /// One collection of a restore.
 pub(super) struct Member<'a> {
     pub session: &'a Session,
-    pub request: RestoreRequest,
+    pub request: RestoreOptions,
+    pub server: Server,
     pub archive: Arc<Archive>,
     /// The server's version.
     pub version: (u32, u32),
@@ -216,7 +218,7 @@ impl Member<'_> {
             archive: Archive::clone(&self.archive),
             selection: self.selection(facts)?,
             definition: self.target.definition.clone(),
-            connection: &self.request.connection,
+            connection: &self.server.connection,
             renames: self.renames.clone(),
             name: &self.target.name,
             rejected: reconcile::read_rejected(&self.target.folder, self.number)?,

@@ -1,8 +1,9 @@
 //! `col restore`: writes an archive to a collection.
 
 mod already_done;
-mod claim;
+mod cancel;
 mod dry_run;
+mod earlier;
 mod facts;
 mod group;
 mod member;
@@ -15,90 +16,43 @@ mod request;
 mod retry;
 mod verb;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use already_done::answer_again;
-use claim::{check_sees_all_tenants, claim};
 use tokio::sync::OnceCell;
 
-use super::identity::Guard;
-use super::session::{self, Claimed, Outcome, Session, Unfinished};
-use super::subset::Subset;
-pub use super::target::Reshape;
+use super::backups::reading::ArchivesInUse;
+use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
+use super::identity::{Guard, check_address};
+use super::lookup;
+use super::question::{Question, Risk};
+use super::request::{RestoreOptions, Work};
+use super::server::Server;
+use super::session::{Claimed, Outcome, Running, Session};
 use super::target::{
-    Existing, Rules, Target, Wanted, Words, check_lacks, check_modules, subject_of, to_server,
-    warn_of_erased,
+    self, Existing, Rules, Target, Wanted, Words, check_lacks, check_modules, subject_of,
+    take_back_all, to_server, warn_of_erased,
 };
-use crate::archive::{Archive, Contents, Reading, Selection, TenantEntry};
-use crate::commands::backups::reading::ArchivesInUse;
-use crate::commands::lookup;
-use crate::commands::session::Running;
-use crate::error::{Error, Kind, Result};
-use crate::job;
-use crate::job::{ConflictPolicy, Identity};
-use crate::journal::Flag;
+use super::verify::stage;
+use crate::archive::{Archive, Contents, Selection, TenantEntry};
+use crate::error::Result;
+use crate::job::{self, ConflictPolicy, Identity};
+use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Renames};
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Collection, Connection, Fitted, Role, version_numbers};
-pub use group::without_targets;
+use crate::weaviate::{Client, Collection, Fitted, Role, version_numbers};
+pub(super) use cancel::cancel;
 use group::{Group, check_references};
 use member::Member;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
-pub use questions::foreign::flat_questions;
-pub use questions::merge::merge_questions;
-use questions::restart::restart;
-pub use questions::restart::restart_questions;
-pub use questions::vectorizers::vectorize_questions;
-pub(super) use request::{cancel, resume};
-pub use request::{put_in_order, retry_rejects};
-pub use retry::Retry;
-use retry::at_work;
+pub(super) use questions::{cost_questions, merge_questions};
+pub(super) use request::with_noted_wishes;
+use retry::Copied;
+pub(super) use retry::{for_rejects, with_own_rejects};
 use verb::Restore;
 
-/// Set if `--force-schema` was given.
-const FORCE_SCHEMA: Flag = Flag::named("force schema");
-
-/// What `col restore` was asked for, for one archive.
-#[derive(Clone, Debug)]
-pub struct RestoreRequest {
-    /// The target server.
-    pub connection: Connection,
-    /// The archive.
-    pub archive: PathBuf,
-    /// The new name of the collection; `None` to keep the archived one.
-    pub name: Option<CollectionName>,
-    /// True to create the collection without objects.
-    pub skip_data: bool,
-    /// True to compare the restored collection with the archive.
-    pub verify: bool,
-    /// True to leave vectors out.
-    pub skip_vectors: bool,
-    /// Leave cross-references out, and the properties that hold them.
-    pub skip_references: bool,
-    /// True to let the server compute missing vectors.
-    pub revectorize: bool,
-    /// The selected tenants, as names or patterns; empty means all.
-    pub tenants: Vec<String>,
-    /// The selected objects and properties.
-    pub subset: Subset,
-    /// True to write to an existing collection.
-    pub merge: bool,
-    /// What happens to existing objects that differ.
-    pub on_conflict: ConflictPolicy,
-    /// True to continue if the server creates the definition with differences or does not support some settings.
-    pub force_schema: bool,
-    /// The user's changes to the definition.
-    pub reshape: Reshape,
-    /// How to read a file that another program wrote.
-    pub reading: Reading,
-    /// Send only these rejected objects of an earlier job.
-    pub retry: Option<Retry>,
-}
-
-impl RestoreRequest {
+impl RestoreOptions {
     /// The name of the target collection.
     fn name_for(&self, archive: &Archive) -> CollectionName {
         let archived = || archive.header().collection.clone();
@@ -143,7 +97,9 @@ impl RestoreRequest {
 }
 
 /// What is known about an archive and its target before anything is written.
-struct Looked {
+pub(super) struct Looked {
+    request: RestoreOptions,
+    server: Server,
     archive: Archive,
     client: Arc<Client>,
     version: String,
@@ -154,92 +110,59 @@ struct Looked {
     fitted: Fitted,
     /// Its number in the group.
     member: job::Member,
-    /// The identity of the whole job.
-    identity: Identity,
+    /// True if other archives are restored with it.
+    is_in_group: bool,
     /// The new names of all collections that are restored together.
     renames: Renames,
     there: Collection,
     /// The part of the archive that is restored, as far as it is known without reading it.
     selection: Selection,
+    /// What the archive contains, once it was read.
+    contents: OnceCell<contents::Contents>,
 }
 
 impl Looked {
-    /// Opens every archive and looks up its target collection.
-    async fn all(session: &Session, requests: &[RestoreRequest]) -> Result<Vec<Looked>> {
-        let Some(first) = requests.first() else {
-            return Err(Error::new(Kind::Usage, "no archive was named"));
-        };
-        let group = Group::of(session, requests)?;
-        let client = Arc::new(Client::new(&first.connection, Role::Target)?);
-        let version = lookup::version_and_grpc(session, &client).await?;
-        let policy = session.context().policy;
-        let mut all = Vec::new();
-        for (member, (request, part)) in (0..).zip(requests.iter().zip(group.parts)) {
-            let name = part.name.clone();
-            let look = || client.collection(&name);
-            let there = policy.run("find the collection", look).await?;
-            let part = questions::foreign::complete(part, request, &there, &policy)?;
-            let fitted = to_server(&part.wanted.definition, &version)?;
-            all.push(Looked {
-                selection: selection::selection(request, &part.archive, &fitted.definition)?,
-                fitted,
-                member,
-                identity: group.identity.clone(),
-                renames: group.renames.clone(),
-                archive: part.archive,
-                client: client.clone(),
-                version: version.clone(),
-                name,
-                wanted: part.wanted,
-                there,
-            });
-        }
-        if !first.tenants.is_empty() {
-            group::check_has_tenants(&all)?;
-        }
-        Ok(all)
-    }
-
-    fn precheck<'a>(
-        &'a self,
-        session: &'a Session,
-        request: &'a RestoreRequest,
-        contents: &'a OnceCell<contents::Contents>,
-    ) -> Precheck<'a> {
+    fn precheck<'a>(&'a self, session: &'a Session) -> Precheck<'a> {
         Precheck {
             session,
-            request,
+            request: &self.request,
             archive: &self.archive,
             client: &self.client,
             name: &self.name,
             definition: &self.fitted.definition,
-            contents,
+            contents: &self.contents,
         }
+    }
+
+    fn rules(&self) -> Rules {
+        self.request.rules(&self.archive)
     }
 
     /// Refuses if the server or the key does not allow this restore, or if the user has not confirmed its cost.
-    async fn check_server(&self, session: &Session, request: &RestoreRequest) -> Result<()> {
-        let wishes = (
-            request.rules(&self.archive),
-            request.moves_vectors(&self.archive),
-        );
-        check_lacks(session, (&self.client, &self.version), &self.fitted, wishes)?;
+    async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
+        let (request, client, name) = (&self.request, &self.client, &self.name);
+        let wishes = (self.rules(), request.moves_vectors(&self.archive));
+        check_lacks(session, (client, &self.version), &self.fitted, wishes)?;
         warn_of_erased(session, &self.there, wishes)?;
         if !matches!(self.there, Collection::Found(_)) {
-            check_modules(
-                session,
-                &self.client,
-                &self.fitted.definition,
-                Words::RESTORE,
-            )
-            .await?;
+            check_modules(session, client, &self.fitted.definition, Words::RESTORE).await?;
         }
-        check_sees_all_tenants(session, request, self).await?;
-        questions::vectorizers::check_vectorizers(session, request, self).await
+        // With a key that cannot see all tenants or objects, the restore could not count what it has written.
+        if self.wanted.definition.has_tenants()? {
+            lookup::check_sees_all_tenants(session, client, name, &request.tenants).await?;
+        }
+        if !request.skip_data && request.tenants.is_empty() {
+            let (policy, look) = (session.context().policy, || {
+                client.check_reads_objects(name)
+            });
+            policy.run("check the permissions of the key", look).await?;
+        }
+        questions::check_cost(session, self, earlier).await
     }
 
     /// What has the name of the target collection.
-    fn existing<'a>(&'a self, session: &'a Session, request: &RestoreRequest) -> Existing<'a> {
+    fn existing<'a>(&'a self, session: &'a Session) -> Existing<'a> {
+        let request = &self.request;
         let entries = self.archive.trailer().into_iter();
         let entries = entries.flat_map(|trailer| &trailer.integrity.tenants);
         let is_filled = |entry: &&TenantEntry| {
@@ -254,7 +177,7 @@ impl Looked {
             name: &self.name,
             there: &self.there,
             // The objects of a single archive are checked first, which gives more exact errors.
-            wanted: self.identity.is_group().then_some(&self.fitted.definition),
+            wanted: self.is_in_group.then_some(&self.fitted.definition),
             rules: request.rules(&self.archive),
             filled: filled
                 .filter_map(|entry| entry.tenant.name().map(str::to_owned))
@@ -262,68 +185,50 @@ impl Looked {
         }
     }
 
-    /// The first archive of a group, which is never empty.
-    fn first(group: &[Looked]) -> Result<&Looked> {
-        let first = group.first();
-        first.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))
-    }
-
     /// The expected number of objects to restore.
-    fn expected(&self, request: &RestoreRequest) -> u64 {
-        match request.skip_data {
-            true => 0,
-            false => selection::count_of(&self.archive, &self.selection),
+    fn expected(&self) -> u64 {
+        if self.request.skip_data {
+            return 0;
         }
+        selection::count_of(&self.archive, &self.selection)
     }
 }
 
-/// Restores one archive.
-pub async fn restore(session: &Session, request: &RestoreRequest) -> Result<Outcome> {
-    restore_group(session, std::slice::from_ref(request)).await
+/// The archives that the job reads. Those without rejected objects are only needed for the new names in references.
+fn at_work(group: &[Looked]) -> impl Iterator<Item = &Looked> {
+    group.iter().filter(|looked| looked.request.has_work())
 }
 
 /// Restores archives as one job: first all definitions, then all objects, then all references. Before anything is
 /// written, every archive's header, version and checksums are checked, unsupported settings are reported, and every
 /// reference must lead to a collection.
-pub fn restore_group<'a>(
-    session: &'a Session,
-    requests: &'a [RestoreRequest],
+pub(super) fn restore<'a>(
+    driver: &'a Driver<'a>,
+    server: &'a Server,
+    requests: &'a [RestoreOptions],
 ) -> Running<'a, Outcome> {
-    Box::pin(look_and_restore(session, requests))
-}
-
-async fn look_and_restore(session: &Session, requests: &[RestoreRequest]) -> Result<Outcome> {
-    let group = Looked::all(session, requests).await?;
-    let first = Looked::first(&group)?;
-    for looked in &group {
-        for warning in looked.archive.warnings() {
-            session.warn(&warning);
+    Box::pin(async move {
+        let session = driver.session;
+        let mut operation = RestoreOperation::open(session, server, requests.to_vec())?;
+        // The answer changes how the files are read, and so the identity of the job.
+        if driver.confirm.is_some_and(|it| it.can_ask()) && !session.is_dry_run {
+            let questions = operation.flat_questions().await?;
+            driver.ask(&questions).await?;
+            if !questions.is_empty() {
+                let mut requests = operation.requests;
+                for request in &mut requests {
+                    (request.reading.flat, request.opened) = (true, None);
+                }
+                operation = RestoreOperation::open(session, server, requests)?;
+            }
         }
-    }
-    for (request, looked) in requests.iter().zip(&group) {
-        questions::foreign::check_flat(request, looked)?;
-    }
-    let _claim = session.claim(&first.identity)?;
-    let is_retry = requests.iter().any(|request| request.retry.is_some());
-    // Rejects may be sent any number of times.
-    if !is_retry && let Some(outcome) = Box::pin(answer_again(session, requests, &group)).await? {
-        return Ok(outcome);
-    }
-    if session.is_dry_run {
-        for (request, looked) in at_work(requests, &group) {
-            dry_run::dry_run(session, request, looked).await?;
+        let outcome = driver.drive(&mut operation).await;
+        if let Some(in_use) = &mut operation.in_use {
+            // An unfinished job needs its archives again.
+            in_use.is_kept = outcome.is_err() && may_continue(session, &operation.group.identity);
         }
-        check_references(session, &group).await?;
-        return Ok(Outcome::default());
-    }
-    let identity = first.identity.clone();
-    let archives = group.iter().map(|looked| &looked.archive);
-    let mut in_use = ArchivesInUse::of_restore(&identity, archives)?;
-    in_use.warnings.iter().for_each(|why| session.warn(why));
-    let outcome = Box::pin(restore_claimed(session, requests, group)).await;
-    // An unfinished job needs its archives again.
-    in_use.is_kept = outcome.is_err() && may_continue(session, &identity);
-    outcome
+        outcome
+    })
 }
 
 /// True if there is an unfinished job about the same archives and collections, or if nobody can tell.
@@ -336,68 +241,242 @@ fn may_continue(session: &Session, identity: &Identity) -> bool {
     unfinished.any(|state| state.spec.identity.is_about_the_same(identity))
 }
 
-async fn restore_claimed(
-    session: &Session,
-    requests: &[RestoreRequest],
-    group: Vec<Looked>,
-) -> Result<Outcome> {
-    for (request, looked) in at_work(requests, &group) {
-        session.show_plan(&plan(request, looked));
-        looked.check_server(session, request).await?;
+pub(crate) struct RestoreOperation<'a> {
+    session: &'a Session,
+    server: &'a Server,
+    client: Arc<Client>,
+    requests: Vec<RestoreOptions>,
+    group: Group,
+    in_use: Option<ArchivesInUse>,
+}
+
+impl<'a> RestoreOperation<'a> {
+    /// Opens the archives. Sends no request.
+    pub fn open(
+        session: &'a Session,
+        server: &'a Server,
+        requests: Vec<RestoreOptions>,
+    ) -> Result<Self> {
+        Ok(RestoreOperation {
+            group: Group::of(session, &requests)?,
+            client: server.client(Role::Target)?,
+            session,
+            server,
+            requests,
+            in_use: None,
+        })
     }
-    check_references(session, &group).await?;
-    let claimed = match session.unfinished {
-        Unfinished::Restart => Box::pin(restart(session, requests, &group)).await?,
-        _ => Box::pin(claim(session, requests, &group)).await?,
-    };
-    let names = at_work(requests, &group).map(|(_, looked)| looked.name.as_str());
-    let subject = subject_of(&names.collect::<Vec<&str>>());
-    let verb = verb(session, requests, group, &claimed)?;
-    let outcome = session.run(&verb, claimed, &subject).await;
-    match &outcome {
-        Ok(summary) => verb.complete_report(summary)?,
-        Err(error) if verb.has_complete() => verb.report_failure(error)?,
-        Err(error) if session::is_refusal(error) => verb.take_back(error).await?,
-        Err(error) if session::is_forbidden(error) => {
-            // The key may be allowed to create a collection and not to delete it: then the job stays with what it owes.
-            if let Err(failed) = verb.take_back(error).await {
-                session.warn(&format!(
-                    "the new collection could not be deleted: {failed}"
-                ));
-            }
+
+    /// Looks up the target collection of every archive.
+    pub(super) async fn look(&self) -> Result<Vec<Looked>> {
+        let (client, group) = (&self.client, &self.group);
+        let version = lookup::version_and_grpc(self.session, client).await?;
+        let policy = self.session.context().policy;
+        let mut all = Vec::new();
+        for (member, (request, part)) in (0..).zip(self.requests.iter().zip(&group.parts)) {
+            let look = || client.collection(&part.name);
+            let there = policy.run("find the collection", look).await?;
+            let part = part.completed(request, &there)?;
+            let fitted = to_server(&part.wanted.definition, &version)?;
+            all.push(Looked {
+                request: request.clone(),
+                server: self.server.clone(),
+                selection: selection::selection(request, &part.archive, &fitted.definition)?,
+                contents: OnceCell::new(),
+                fitted,
+                member,
+                is_in_group: group.identity.is_group(),
+                renames: group.renames.clone(),
+                archive: part.archive,
+                client: client.clone(),
+                version: version.clone(),
+                name: part.name,
+                wanted: part.wanted,
+                there,
+            });
         }
-        Err(_) => {}
-    }
-    let folder = verb.folder.clone();
-    let outcome = outcome.map_err(|error| verb.explain(error));
-    let has_complete = verb.has_complete();
-    drop(verb);
-    match outcome {
-        Ok(summary) => Ok(summary.into()),
-        Err(error) if has_complete => Err(error),
-        Err(error) => Err(session.forget_refused(folder, error, |folder, _| folder.remove())),
+        group::check_has_tenants(&all)?;
+        Ok(all)
     }
 }
 
-fn verb<'a>(
-    session: &'a Session,
-    requests: &[RestoreRequest],
-    group: Vec<Looked>,
-    claimed: &Claimed,
-) -> Result<Restore<'a>> {
+impl Operation for RestoreOperation<'_> {
+    type Plan = Vec<Looked>;
+
+    fn key(&self) -> &Identity {
+        &self.group.identity
+    }
+
+    fn check_addresses(&self, job: &State) -> Result<()> {
+        check_address(self.session, job, &self.client)
+    }
+
+    async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
+        self.check_may_restart(earlier)?;
+        let version = lookup::version(self.session, &self.client).await?;
+        target::restart_questions(
+            self.session,
+            &self.client,
+            &version,
+            earlier,
+            Words::RESTORE,
+        )
+        .await
+    }
+
+    async fn plan(&mut self, _: Option<&Earlier>) -> Result<Vec<Looked>> {
+        let group = self.look().await?;
+        for warning in group.iter().flat_map(|looked| looked.archive.warnings()) {
+            self.session.warn(&warning);
+        }
+        group.iter().try_for_each(questions::check_flat)?;
+        Ok(group)
+    }
+
+    async fn repeat(&self, group: &Vec<Looked>, finished: &State) -> Result<Option<Outcome>> {
+        // Rejects may be sent any number of times.
+        if self.is_retry() {
+            return Ok(None);
+        }
+        already_done::answer_again(self.session, &self.client, group, finished)
+            .await
+            .map(Some)
+    }
+
+    async fn dry_run(&self, group: &Vec<Looked>, earlier: Option<&Earlier>) -> Result<()> {
+        for looked in at_work(group) {
+            dry_run::dry_run(self.session, self.key(), looked, earlier).await?;
+        }
+        check_references(self.session, group).await
+    }
+
+    async fn questions(
+        &self,
+        group: &Vec<Looked>,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Question>> {
+        // Sending rejects again overwrites nothing that was changed since.
+        if self.is_retry() {
+            return Ok(Vec::new());
+        }
+        let mut all = questions::merge_questions(self.session, group, earlier).await?;
+        all.extend(questions::cost_questions(self.session, group, earlier).await?);
+        Ok(all)
+    }
+
+    fn accept(&mut self, group: &mut Vec<Looked>, risk: &Risk) {
+        let planned = group.iter_mut().map(|looked| &mut looked.request);
+        for request in planned.chain(&mut self.requests) {
+            request.revectorize |= matches!(risk, Risk::Cost(_));
+        }
+    }
+
+    async fn check(&mut self, group: &Vec<Looked>, earlier: Option<&Earlier>) -> Result<()> {
+        let session = self.session;
+        let archives = group.iter().map(|looked| &looked.archive);
+        let in_use = self
+            .in_use
+            .insert(ArchivesInUse::of_restore(&self.group.identity, archives)?);
+        in_use.warnings.iter().for_each(|why| session.warn(why));
+        for looked in at_work(group) {
+            session.show_plan(&plan(looked));
+            looked.check(session, earlier).await?;
+        }
+        check_references(session, group).await
+    }
+
+    async fn recognise(&self, group: &Vec<Looked>, earlier: &Earlier) -> Result<Fate> {
+        let mut fate = Fate::Continues;
+        for looked in at_work(group) {
+            if let replaced @ Fate::Replaced(_) =
+                earlier::recognise(self.session, looked, earlier).await?
+            {
+                fate = replaced;
+            }
+        }
+        if fate == Fate::Continues && self.requests.iter().any(|request| request.verify) {
+            earlier
+                .folder
+                .update_state(|state| stage::WANTED.set(state))?;
+        }
+        Ok(fate)
+    }
+
+    async fn make_room(
+        &self,
+        group: &mut Vec<Looked>,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Obligation>> {
+        if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
+            self.check_may_restart(earlier)?;
+            // The objects may have been compared with a collection that is deleted now.
+            group
+                .iter_mut()
+                .for_each(|looked| drop(looked.contents.take()));
+        }
+        let targets = at_work(group).map(|looked| looked.existing(self.session));
+        target::make_room(targets.collect(), earlier).await
+    }
+
+    fn work(&self) -> Work {
+        Work::Restore(self.requests.clone())
+    }
+
+    async fn begin(&self, group: &mut Vec<Looked>, new: NewJob<'_>) -> Result<Claimed> {
+        let requests = &self.requests;
+        let copied = Copied::of(self.session, self.key(), group).await?;
+        let fill = |folder: &JobFolder| copied.iter().try_for_each(|copied| copied.save(folder));
+        new.create(self.key().clone(), fill, |state| {
+            if requests.iter().any(|request| request.verify) {
+                stage::WANTED.set(state);
+            }
+            let is_known = !requests
+                .iter()
+                .any(|request| request.subset.selects_objects());
+            state.total = is_known.then(|| group.iter().map(Looked::expected).sum());
+            state.address = Some(self.client.address().to_owned());
+            let archives = requests.iter().map(|request| request.archive.display());
+            state.archives = archives.map(|archive| archive.to_string()).collect();
+            if let Some(copied) = &copied {
+                copied.note(state);
+            }
+        })
+    }
+
+    async fn run(&mut self, group: Vec<Looked>, claimed: Claimed) -> Result<Outcome> {
+        let (session, folder) = (self.session, claimed.folder.clone());
+        let names: Vec<&str> = at_work(&group).map(|looked| looked.name.as_str()).collect();
+        let subject = subject_of(&names);
+        let verb = verb(session, group, &claimed)?;
+        let error = match session.run(&verb, claimed, &subject).await {
+            Ok(summary) => return verb.complete_report(&summary).map(|()| summary.into()),
+            Err(error) => error,
+        };
+        if verb.has_complete() {
+            if let Err(failed) = verb.report_failure(&error) {
+                session.warn(&format!("the report is missing: {failed}"));
+            }
+            return Err(verb.explain(error));
+        }
+        take_back_all(verb.members.iter().map(|it| &it.target).collect(), &error).await;
+        drop(verb);
+        Err(session.forget_refused(folder, error, |folder, _| folder.remove()))
+    }
+}
+
+fn verb<'a>(session: &'a Session, group: Vec<Looked>, claimed: &Claimed) -> Result<Restore<'a>> {
     let folder = &claimed.folder;
     let mut members = Vec::new();
-    let at_work = requests.iter().zip(group);
-    for (request, looked) in at_work.filter(|(request, _)| request.has_work()) {
-        let (client, name) = (looked.client.clone(), looked.name.clone());
-        let rules = request.rules(&looked.archive);
+    for looked in group.into_iter().filter(|looked| looked.request.has_work()) {
+        let (client, name, rules) = (looked.client.clone(), looked.name.clone(), looked.rules());
         let guard = Guard::new(client, name, folder.clone(), &claimed.state)?;
         members.push(Member {
             session,
-            request: request.clone(),
+            request: looked.request,
+            server: looked.server,
             archive: Arc::new(looked.archive),
             version: version_numbers(&looked.version).unwrap_or_default(),
-            contents: OnceCell::new(),
+            contents: looked.contents,
             selection: looked.selection,
             number: looked.member,
             renames: looked.renames,

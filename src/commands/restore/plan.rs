@@ -2,39 +2,29 @@
 
 use crate::commands::lookup;
 use crate::commands::restore::report::words_of_others;
-use crate::commands::restore::{Looked, RestoreRequest};
-use crate::commands::target::{Additions, conflicts_by, lacking};
+use crate::commands::restore::{Looked, RestoreOptions};
+use crate::commands::target::describe_existence;
 use crate::count::grouped;
 use crate::event::Plan;
 use crate::weaviate::Collection;
 
 /// The plan for dry runs and questions.
-pub(super) fn plan(request: &RestoreRequest, looked: &Looked) -> Plan {
-    plan_with(request, looked, (conflicts(request, looked), None))
+pub(super) fn plan(looked: &Looked) -> Plan {
+    plan_with(looked, conflicts(looked), None)
 }
 
 /// The possible conflicts, as far as they are known without a comparison.
-pub(super) fn conflicts(request: &RestoreRequest, looked: &Looked) -> &'static str {
-    match &looked.there {
-        Collection::Alias(_) => "no, but an alias has this name",
-        Collection::Found(_) if !request.merge => "the collection exists; --merge is required",
-        Collection::Found(_) if !request.moves_objects(&looked.archive) => {
-            "none: no objects are restored"
-        }
-        Collection::Found(_) if request.retry.is_some() => {
-            "objects that were changed since are kept"
-        }
-        Collection::Found(_) => conflicts_by(request.on_conflict),
-        Collection::Missing => "none: the collection is new",
+pub(super) fn conflicts(looked: &Looked) -> &'static str {
+    let is_merged = looked.request.merge && matches!(looked.there, Collection::Found(_));
+    if is_merged && !looked.request.moves_objects(&looked.archive) {
+        return "none: no objects are restored";
     }
+    looked.rules().conflicts(&looked.there)
 }
 
 /// `selected` is the number of objects that match the selection, if they were counted.
-pub(super) fn plan_with(
-    request: &RestoreRequest,
-    looked: &Looked,
-    (conflicts, selected): (&str, Option<u64>),
-) -> Plan {
+pub(super) fn plan_with(looked: &Looked, conflicts: &str, selected: Option<u64>) -> Plan {
+    let request = &looked.request;
     let (archive, name) = (&looked.archive, &looked.name);
     let path = request.archive.display();
     let mut plan = Plan::new(match &request.retry {
@@ -45,13 +35,8 @@ pub(super) fn plan_with(
         ),
     });
     let header = archive.header();
-    let (exists, words) = match &looked.there {
-        Collection::Found(_) => (true, "yes"),
-        Collection::Alias(_) => (false, "no, but an alias has this name"),
-        Collection::Missing => (false, "no"),
-    };
-    plan.server(looked.client.address(), &looked.version)
-        .typed("exists", words, exists);
+    plan.server(looked.client.address(), &looked.version);
+    describe_existence(&mut plan, &looked.there);
     plan.field(
         "archive of",
         format!(
@@ -61,17 +46,10 @@ pub(super) fn plan_with(
     );
     plan.field("type", header.contents.name());
     let subset = &request.subset;
-    subset.describe(&mut plan, looked.expected(request), selected);
-    lookup::describe_definition(&mut plan, &looked.wanted.definition);
-    if !looked.wanted.changes.is_empty() {
-        plan.field("definition changed", looked.wanted.changes.join("; "));
-    }
-    if !looked.fitted.lacks.is_empty() {
-        plan.field("unknown to this server", lacking(&looked.fitted));
-    }
-    if let Some((field, words)) = additions(request, looked) {
-        plan.field(field, words);
-    }
+    subset.describe(&mut plan, looked.expected(), selected);
+    looked
+        .rules()
+        .describe_definition(&mut plan, &looked.wanted, &looked.fitted, &looked.there);
     plan.typed("tenants", tenants(request, looked), tenant_count(looked));
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
@@ -84,21 +62,6 @@ pub(super) fn plan_with(
     plan
 }
 
-/// The properties that the collection to merge into lacks.
-fn additions(request: &RestoreRequest, looked: &Looked) -> Option<(&'static str, String)> {
-    let Collection::Found(found) = &looked.there else {
-        return None;
-    };
-    let lacking = Additions::of(&looked.fitted.definition, found).ok()?;
-    if !request.merge || lacking.is_empty() {
-        return None;
-    }
-    Some(match request.force_schema {
-        true => ("properties added", lacking.words()),
-        false => ("missing properties", lacking.words()),
-    })
-}
-
 /// The number of tenants that are created.
 fn tenant_count(looked: &Looked) -> usize {
     match &looked.selection.tenants {
@@ -108,7 +71,7 @@ fn tenant_count(looked: &Looked) -> usize {
 }
 
 /// The number of tenants that are created, and why others are not.
-fn tenants(request: &RestoreRequest, looked: &Looked) -> String {
+fn tenants(request: &RestoreOptions, looked: &Looked) -> String {
     let archive = &looked.archive;
     let all = grouped(archive.tenants().len() as u64);
     let mut words = match &looked.selection.tenants {

@@ -1,30 +1,16 @@
-//! The identity of a restore job, and the requests that are rebuilt from it to resume or to cancel the job.
+//! The archives of a restore, and what a later run of its job must match.
 
-use std::path::PathBuf;
-use std::sync::Arc;
-
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-
-use crate::archive::{Archive, Reading};
-use crate::commands::backups::reading;
-use crate::commands::identity::check_address;
+use crate::archive::{Archive, Reading, Selection};
 use crate::commands::lookup;
-use crate::commands::restore::retry::{Retry, rejects_of, restrict, retried};
-use crate::commands::restore::{
-    FORCE_SCHEMA, Looked, RestoreRequest, merge_questions, restore_group,
-};
-use crate::commands::session::cancel::{forget, must_be_asked, remove};
-use crate::commands::session::{Outcome, Session};
-use crate::commands::subset::Subset;
-use crate::commands::target::{
-    Reshape, Wanted, cancel_targets, decode_definitions, encode_definitions,
-};
+use crate::commands::request::{RestoreOptions, Retry};
+use crate::commands::restore::precheck::tenants::foreign_tenants;
+use crate::commands::target::Wanted;
+use crate::commands::verify::stage;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, JobId, JobKind};
-use crate::journal::{JobFolder, Note, State};
-use crate::model::{CollectionName, Definition};
-use crate::weaviate::{Client, Connection, Role};
+use crate::job::{Identity, JobKind};
+use crate::journal::State;
+use crate::model::CollectionName;
+use crate::weaviate::Collection;
 
 /// A setting of the job's identity: the hash of the definition, if it differs from the archived one.
 const DEFINITION: &str = "definition";
@@ -34,16 +20,8 @@ const READING: &str = "reading";
 /// A setting of the identity, set if cross-references are left out.
 const REFERENCES: &str = "references";
 
-/// The archives of a job with more than one, each with the new name of its collection, as JSON.
-pub(super) const PARTS: Note<String> = Note::named("archives");
-
-#[derive(Serialize, Deserialize)]
-struct ArchivePart {
-    archive: PathBuf,
-    name: Option<String>,
-}
-
 /// One of the archives.
+#[derive(Clone)]
 pub(super) struct Part {
     pub archive: Archive,
     /// The name of its target collection.
@@ -51,17 +29,38 @@ pub(super) struct Part {
     pub wanted: Wanted,
 }
 
-/// Puts archives in the order in which their job keeps them: the order in which they are named is no part of it.
-pub fn put_in_order(requests: &mut [RestoreRequest]) -> Result<()> {
-    for request in &*requests {
-        lookup::absolute(&request.archive)?;
+impl Part {
+    /// Gives objects without a definition that of the collection they are merged into; refuses a new collection without
+    /// one.
+    pub fn completed(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
+        let mut part = self.clone();
+        let Some(foreign) = self.archive.foreign() else {
+            return Ok(part);
+        };
+        // An unknown state is found before anything is written.
+        foreign_tenants(&self.archive, &Selection::default())?;
+        if !foreign.lacks_definition || request.reshape.schema.is_some() {
+            return Ok(part);
+        }
+        let Collection::Found(definition) = there else {
+            let path = request.archive.display();
+            let message = format!("`{path}` has objects and no definition of their collection");
+            return Err(Error::new(Kind::Incompatible, message)
+                .with_kept("nothing was written")
+                .with_hint("pass the definition with --schema <FILE>"));
+        };
+        part.archive = self.archive.defined_by(&Reading {
+            definitions: vec![definition.clone()],
+            collections: vec![self.archive.header().collection.clone()],
+            ..request.reading.clone()
+        })?;
+        part.wanted.definition = definition.clone();
+        Ok(part)
     }
-    requests.sort_by_cached_key(|request| lookup::absolute(&request.archive).unwrap_or_default());
-    Ok(())
 }
 
 /// What a later run of the job must match.
-pub(super) fn identity(requests: &[RestoreRequest], parts: &[Part]) -> Result<Identity> {
+pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Identity> {
     let [request, ..] = requests else {
         return Err(Error::new(Kind::Usage, "no archive was named"));
     };
@@ -80,7 +79,9 @@ pub(super) fn identity(requests: &[RestoreRequest], parts: &[Part]) -> Result<Id
         settings.push((DEFINITION.to_owned(), hash()));
     }
     if !request.reading.is_plain() {
-        settings.push((READING.to_owned(), encode(&request.reading)?));
+        let reading = serde_json::to_string(&request.reading)
+            .map_err(|cause| Error::new(Kind::Failed, "cannot record the job").with_cause(cause))?;
+        settings.push((READING.to_owned(), reading));
     }
     if request.skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
@@ -100,191 +101,8 @@ pub(super) fn identity(requests: &[RestoreRequest], parts: &[Part]) -> Result<Id
     }))
 }
 
-/// The value of [`PARTS`]; `None` for a job with one archive, whose identity is sufficient.
-pub(super) fn parts(requests: &[RestoreRequest]) -> Result<Option<String>> {
-    if requests.len() < 2 {
-        return Ok(None);
-    }
-    let mut parts = Vec::new();
-    for request in requests {
-        parts.push(ArchivePart {
-            archive: PathBuf::from(lookup::absolute(&request.archive)?),
-            name: request.name.as_ref().map(CollectionName::to_string),
-        });
-    }
-    encode(&parts).map(Some)
-}
-
-/// Changed definitions, recorded because the file with them may be missing when the job is resumed by its id.
-pub(super) fn definitions(requests: &[RestoreRequest], group: &[Looked]) -> Option<String> {
-    let is_reshaped = requests.iter().any(|request| !request.reshape.is_empty());
-    is_reshaped.then(|| encode_definitions(group.iter().map(|it| &it.wanted.definition)))
-}
-
-fn encode(value: &impl Serialize) -> Result<String> {
-    serde_json::to_string(value)
-        .map_err(|cause| Error::new(Kind::Failed, "cannot record the job").with_cause(cause))
-}
-
-fn decode<T: DeserializeOwned>(text: &str) -> Result<T> {
-    serde_json::from_str(text).map_err(|cause| {
-        Error::new(
-            Kind::JournalDamaged,
-            "the job's record of its archives is damaged",
-        )
-        .with_cause(cause)
-        .with_hint("pass --restart to start over")
-    })
-}
-
-/// The archives of a job.
-fn parts_of(state: &State) -> Result<Vec<ArchivePart>> {
-    let identity = &state.spec.identity;
-    match PARTS.of(state)? {
-        Some(parts) => decode(&parts),
-        None => Ok(vec![ArchivePart {
-            archive: PathBuf::from(&identity.source),
-            name: Some(identity.target.clone())
-                .filter(|name| identity.collections != [name.clone()]),
-        }]),
-    }
-}
-
-/// The requests as the job recorded them. The user has confirmed them; the job itself knows whether to verify.
-pub(super) fn requests(
-    session: &Session,
-    state: &State,
-    definition: Option<String>,
-    connection: &Connection,
-) -> Result<Vec<RestoreRequest>> {
-    let (identity, parts) = (&state.spec.identity, parts_of(state)?);
-    let subset = Subset::of(session, state)?;
-    // The changed definition is recorded, not the user's changes.
-    let setting = |wanted: &str| identity.settings.iter().find(|(name, _)| name == wanted);
-    let is_reshaped = setting(DEFINITION).is_some();
-    let skip_references = setting(REFERENCES).is_some();
-    let reading: Option<Reading> = setting(READING).map(|(_, said)| decode(said)).transpose()?;
-    let reading = reading.unwrap_or_default();
-    let mut definitions: Vec<String> = match definition.filter(|_| is_reshaped) {
-        None => Vec::new(),
-        Some(text) => decode_definitions(text, identity)?,
-    };
-    definitions.reverse();
-    let mut archived = identity.collections.iter();
-    let request = |part: ArchivePart| -> Result<RestoreRequest> {
-        let name = part.name.as_deref().map(CollectionName::parse);
-        let schema = definitions.pop().map(Definition::parse).transpose()?;
-        Ok(RestoreRequest {
-            connection: connection.clone(),
-            archive: part.archive,
-            name: name.transpose()?,
-            skip_data: !identity.with_data,
-            skip_vectors: !identity.with_vectors,
-            skip_references,
-            revectorize: true,
-            tenants: identity.tenants.clone(),
-            subset: subset.clone(),
-            verify: false,
-            merge: identity.merge,
-            on_conflict: identity.conflict,
-            force_schema: FORCE_SCHEMA.is_in(state),
-            reading: Reading {
-                definitions: schema.iter().cloned().collect(),
-                collections: archived
-                    .next()
-                    .map(|name| CollectionName::parse(name))
-                    .transpose()?
-                    .into_iter()
-                    .collect(),
-                ..reading.clone()
-            },
-            reshape: Reshape {
-                schema,
-                ..Reshape::default()
-            },
-            retry: None,
-        })
-    };
-    parts.into_iter().map(request).collect()
-}
-
-/// Continues an unfinished restore. A merge that the user has not confirmed is refused.
-pub(in crate::commands) async fn resume(
-    session: &Session,
-    (state, definition): (&State, Option<String>),
-    connection: &Connection,
-) -> Result<Outcome> {
-    let mut requests = requests(session, state, definition, connection)?;
-    if let Some(job) = retried(&state.spec.identity)? {
-        let rejects = session.state.open_job(&state.job)?.retried()?;
-        restrict(&mut requests, &job, state, &rejects.unwrap_or_default())?;
-        return restore_group(session, &requests).await;
-    }
-    if state.spec.identity.merge && !merge_questions(session, &requests).await?.is_empty() {
-        return Err(must_be_asked(state, "elysiactl col restore --merge"));
-    }
-    restore_group(session, &requests).await
-}
-
-/// Sends the rejected objects of a finished restore again. Objects that were changed in the collection since are kept. With
-/// `force_schema`, differences of the definition are accepted.
-pub async fn retry_rejects(
-    session: &Session,
-    id: &JobId,
-    connection: &Connection,
-    force_schema: bool,
-) -> Result<Outcome> {
-    let folder = session.state.open_job(id)?;
-    let (state, definition) = (folder.state()?, folder.definition()?);
-    let rejects = rejects_of(&folder, &state)?;
-    // The new job locks it again when it begins.
-    drop(folder);
-    let mut requests = requests(session, &state, definition, connection)?;
-    restrict(&mut requests, id, &state, &rejects)?;
-    let policy = session.context().policy;
-    for request in &mut requests {
-        request.force_schema |= force_schema;
-        let opened = Archive::open_as_told(&request.archive, &policy, &request.reading);
-        opened.map_err(|error| match error.kind() {
-            Kind::NotFound => error
-                .within(format!("the rejected objects of job {id} cannot be read"))
-                .with_hint("put the archive back, or restore another one with --merge"),
-            _ => error,
-        })?;
-    }
-    restore_group(session, &requests).await
-}
-
-/// Cancels an unfinished restore. The collection is kept, unless `remove_target` is set and the job created it.
-pub(in crate::commands) async fn cancel(
-    session: &Session,
-    folder: JobFolder,
-    state: &State,
-    connection: &Connection,
-    remove_target: bool,
-) -> Result<()> {
-    if !folder.obligations()?.is_empty() {
-        let client = Client::new(connection, Role::Target)?;
-        check_address(session, state, &client)?;
-        cancel_targets(
-            session,
-            &client,
-            (&folder, state),
-            (remove_target, |name: &CollectionName| {
-                format!("the partly restored collection `{name}` is kept")
-            }),
-        )
-        .await?;
-    }
-    forget(Arc::new(folder), state, |folder| {
-        remove(session, folder, state)
-    })?;
-    let archives = parts_of(state)?;
-    let archives = archives.iter().map(|part| part.archive.as_path());
-    reading::forget(&state.spec.identity, archives).or_else(|error| {
-        let why =
-            format!("`backups prune` will keep the archives of this job for another week: {error}");
-        session.warn(&why);
-        Ok(())
-    })
+/// Adds what any run of the job has asked for. The user has confirmed its cost.
+pub(in crate::commands) fn with_noted_wishes(request: &mut RestoreOptions, state: &State) {
+    request.verify |= stage::WANTED.is_in(state);
+    request.revectorize = true;
 }

@@ -3,34 +3,21 @@
 //! It takes its archives, its target and its settings from the earlier job, and writes only to the collections of that
 //! job. The folder of the new job has a copy of the rejects and of what identifies the collections.
 
-use std::collections::BTreeSet;
-
+use crate::archive::Archive;
+use crate::commands::driver::Earlier;
 use crate::commands::identity::{Marks, Same, ask, check_address, is_vouched_for};
 use crate::commands::reconcile;
-use crate::commands::restore::{Looked, RestoreRequest};
+use crate::commands::request::Retry;
+use crate::commands::restore::{Looked, RestoreOperation, RestoreOptions, at_work};
 use crate::commands::session::Session;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobId, JobKind};
-use crate::journal::{JobFolder, State};
-use crate::model::Key;
+use crate::journal::{JobFolder, State, StateDir};
 
 /// A setting of the identity: the earlier job.
 const RETRIED: &str = "rejects of job";
-
-/// The rejected objects of an earlier job that are sent again, for one of its archives.
-#[derive(Clone, Debug)]
-pub struct Retry {
-    /// The earlier job.
-    pub(super) job: JobId,
-    /// True if that job wrote to an existing collection.
-    pub(super) is_merge: bool,
-    /// The rejected objects.
-    pub(super) objects: BTreeSet<Key>,
-    /// Existing objects that were updated at or after this time are kept, in Unix milliseconds by the server's clock.
-    pub(super) since: i64,
-}
 
 impl Retry {
     /// The setting in the identity of the new job.
@@ -39,17 +26,73 @@ impl Retry {
     }
 }
 
-/// The earlier job, if a job with this identity sends its rejects again.
-pub(super) fn retried(identity: &Identity) -> Result<Option<JobId>> {
-    let mut settings = identity.settings.iter();
-    let job = settings.find(|(name, _)| name == RETRIED);
-    job.map(|(_, job)| JobId::parse(job)).transpose()
+impl RestoreOperation<'_> {
+    pub(super) fn is_retry(&self) -> bool {
+        self.requests.iter().any(|request| request.retry.is_some())
+    }
+
+    /// Sending rejects again deletes nothing, so nobody has confirmed the removal of what another job has created.
+    pub(super) fn check_may_restart(&self, earlier: &Earlier) -> Result<()> {
+        if !self.is_retry() || earlier.state.spec.identity.setting(RETRIED).is_some() {
+            return Ok(());
+        }
+        let id = &earlier.state.job;
+        let hint =
+            format!("run `elysiactl jobs resume {id}` or `elysiactl jobs cancel {id}` first");
+        Err(earlier.refusal(self.session).with_hint(hint))
+    }
+}
+
+/// Turns the options of a finished restore into those that send its rejected objects again. Objects that were changed
+/// in the collection since are kept.
+pub(in crate::commands) fn for_rejects(
+    session: &Session,
+    id: &JobId,
+    requests: &mut [RestoreOptions],
+) -> Result<()> {
+    let folder = session.state.open_job(id)?;
+    let state = folder.state()?;
+    restrict(requests, id, &state, &rejects_of(&folder, &state)?)?;
+    let policy = session.context().policy;
+    for request in requests {
+        request.verify = false;
+        let opened = Archive::open_as_told(&request.archive, &policy, &request.reading);
+        request.opened = Some(opened.map_err(|error| {
+            match error.kind() {
+                Kind::NotFound => error
+                    .within(format!("the rejected objects of job {id} cannot be read"))
+                    .with_hint("put the archive back, or restore another one with --merge"),
+                _ => error,
+            }
+        })?);
+    }
+    Ok(())
+}
+
+/// Restricts the options of a job that sends rejects again to those in its folder. Other jobs are not changed.
+pub(in crate::commands) fn with_own_rejects(
+    jobs: &StateDir,
+    state: &State,
+    requests: &mut [RestoreOptions],
+) -> Result<()> {
+    let Some(job) = state.spec.identity.setting(RETRIED) else {
+        return Ok(());
+    };
+    let rejects = jobs
+        .read_about(&state.job, "retried.jsonl")?
+        .unwrap_or_default();
+    restrict(
+        requests,
+        &JobId::parse(job)?,
+        state,
+        &String::from_utf8_lossy(&rejects),
+    )
 }
 
 /// Restricts the requests to the rejects of `job`. `state` is that of the earlier job, or that of a job that has begun to
 /// send the rejects again.
-pub(super) fn restrict(
-    requests: &mut [RestoreRequest],
+fn restrict(
+    requests: &mut [RestoreOptions],
     job: &JobId,
     state: &State,
     rejects: &str,
@@ -78,7 +121,7 @@ pub(super) fn restrict(
 }
 
 /// The rejects of a finished restore.
-pub(super) fn rejects_of(folder: &JobFolder, state: &State) -> Result<String> {
+fn rejects_of(folder: &JobFolder, state: &State) -> Result<String> {
     let (id, kind) = (&state.job, state.spec.identity.kind);
     if kind != JobKind::Restore {
         let what = format!("job {id} is a {kind}; --retry-rejects needs the job of a restore");
@@ -100,12 +143,14 @@ pub(super) fn rejects_of(folder: &JobFolder, state: &State) -> Result<String> {
 /// Checks that archive and target are those of the earlier job. Returns what identifies the target for the new job.
 pub(super) async fn recognise(
     session: &Session,
-    (folder, state): (&JobFolder, &State),
+    identity: &Identity,
+    folder: &JobFolder,
     looked: &Looked,
 ) -> Result<Marks> {
+    let state = &folder.state()?;
     let (client, name) = (&looked.client, &looked.name);
     check_address(session, state, client)?;
-    if looked.identity.archive_hash != state.spec.identity.archive_hash {
+    if identity.archive_hash != state.spec.identity.archive_hash {
         let what = format!(
             "the archive of job {} was replaced after the restore",
             state.job
@@ -150,17 +195,20 @@ impl Copied {
     /// `None` if the job is an ordinary restore. Refuses collections that are not those of the earlier job.
     pub async fn of(
         session: &Session,
-        requests: &[RestoreRequest],
+        identity: &Identity,
         group: &[Looked],
     ) -> Result<Option<Copied>> {
-        let Some(retry) = requests.first().and_then(|request| request.retry.as_ref()) else {
+        let Some(retry) = group
+            .first()
+            .and_then(|looked| looked.request.retry.as_ref())
+        else {
             return Ok(None);
         };
         let folder = session.state.open_job(&retry.job)?;
         let state = folder.state()?;
         let mut marks = Vec::new();
-        for (_, looked) in at_work(requests, group) {
-            marks.push(recognise(session, (&folder, &state), looked).await?);
+        for looked in at_work(group) {
+            marks.push(recognise(session, identity, &folder, looked).await?);
         }
         Ok(Some(Copied {
             rejects: rejects_of(&folder, &state)?,
@@ -179,15 +227,6 @@ impl Copied {
             SERVER_TIME.set(state, since);
         }
     }
-}
-
-/// The archives that the job reads. Those without rejected objects are only needed for the new names in references.
-pub(super) fn at_work<'a>(
-    requests: &'a [RestoreRequest],
-    group: &'a [Looked],
-) -> impl Iterator<Item = (&'a RestoreRequest, &'a Looked)> {
-    let all = requests.iter().zip(group);
-    all.filter(|(request, _)| request.has_work())
 }
 
 /// Refuses if the archive lacks some of the rejected objects: the job could not send them and would still succeed.

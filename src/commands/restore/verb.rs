@@ -168,15 +168,6 @@ impl<'a> Restore<'a> {
             ("restore", self.folder.id()),
         )
     }
-
-    /// Removes created collections that are still empty, after a refusal.
-    pub async fn take_back(&self, refused: &Error) -> Result<()> {
-        for member in &self.members {
-            member.target.take_back(refused).await?;
-            member.target.disclaim().await?;
-        }
-        Ok(())
-    }
 }
 
 /// In a group, an error about one collection stops only those that refer to it.

@@ -1,5 +1,9 @@
 //! What every verb records in the state of its job.
 
+use std::time::Duration;
+
+use jiff::Timestamp;
+
 use crate::error::Result;
 use crate::journal::{Flag, Note, State};
 
@@ -7,6 +11,8 @@ use crate::journal::{Flag, Note, State};
 pub(in crate::commands) const SERVER_TIME: Note<i64> = Note::named("server time");
 /// How often the job was resumed.
 pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
+/// The id of the run that the job belongs to.
+pub(in crate::commands) const RUN: Note<String> = Note::named("run");
 /// The archive of a backup has its final name: later changes of the collection do not matter.
 pub(in crate::commands) const PUBLISHED: Flag = Flag::named("published");
 /// The file name of the archive that a backup writes.
@@ -18,4 +24,9 @@ pub(in crate::commands) fn began(state: &State) -> Result<i64> {
         Some(time) => Ok(time),
         None => Ok(state.started_at()?.as_millisecond()),
     }
+}
+
+/// The time since a start. A start in the future means that a clock is wrong; the distance counts.
+pub(in crate::commands) fn age(started: Timestamp) -> Duration {
+    Timestamp::now().duration_since(started).unsigned_abs()
 }

@@ -1,35 +1,13 @@
-//! Checks for an unfinished job during a dry run, finds the last finished one, and warns about changes that others left.
+//! Finds the last finished job, and warns about changes that others left.
 
 use std::collections::BTreeSet;
 
-use crate::commands::identity::check_address;
-use crate::commands::session::{Outcome, Session, Unfinished, is_unfinished};
+use crate::commands::session::{Outcome, Session};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{Obligation, State};
-use crate::weaviate::Client;
 
 impl Session {
-    /// Refuses an unfinished job like the real run, without opening its journal. True if the real run would continue or
-    /// restart the job.
-    pub(in crate::commands) fn check_unfinished(
-        &self,
-        identity: &Identity,
-        client: &Client,
-    ) -> Result<bool> {
-        let Some((_, state)) = self.unfinished(identity)? else {
-            return Ok(false);
-        };
-        if self.unfinished != Unfinished::Refuse {
-            check_address(self, &state, client)?;
-        }
-        match self.unfinished {
-            Unfinished::Refuse => Err(is_unfinished(&state, &state.tally)),
-            Unfinished::Resume => self.check_identity(&state, identity).map(|()| true),
-            Unfinished::Restart => Ok(true),
-        }
-    }
-
     /// Warns about collections whose writes are still blocked because a job was killed. A backup may have finished before
     /// the clear that it belongs to was killed.
     pub(super) fn warn_of_blocked_writes(&self) -> Result<()> {

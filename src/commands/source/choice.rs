@@ -7,12 +7,12 @@ use crate::commands::lookup::Found;
 use crate::commands::source::Reads;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::job::Identity;
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
 /// What to do with inactive tenants. Reading one would fail, or activate it permanently.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Inactive {
     /// Refuse the job.
     #[default]
@@ -35,17 +35,6 @@ impl Inactive {
             Inactive::Activate => "activated",
         };
         Some((INACTIVE.to_owned(), word.to_owned()))
-    }
-
-    /// Reads the setting back from a job's identity.
-    pub(in crate::commands) fn of(identity: &Identity) -> Self {
-        let setting = identity.settings.iter().find(|(name, _)| name == INACTIVE);
-        match setting.map(|(_, word)| word.as_str()) {
-            None => Inactive::Refuse,
-            // Earlier versions recorded "woken".
-            Some("activated" | "woken") => Inactive::Activate,
-            Some(_) => Inactive::Skip,
-        }
     }
 }
 

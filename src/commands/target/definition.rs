@@ -8,7 +8,7 @@ use crate::model::{CollectionName, Definition, set_member};
 use crate::weaviate::{definitions_match, with_name};
 
 /// The user's changes to a definition.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Reshape {
     /// Replaces the definition.
     pub schema: Option<Definition>,
@@ -23,6 +23,7 @@ pub struct Reshape {
 }
 
 /// The definition to create.
+#[derive(Clone)]
 pub(in crate::commands) struct Wanted {
     /// The definition, with the name of the target collection.
     pub definition: Definition,

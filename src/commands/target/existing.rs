@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
     Continue, Marks, Same, ask, may_continue, record_move, refused, unfinished_writers,
 };
@@ -13,7 +14,7 @@ use crate::commands::target::{Created, Rules, check_merge};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, JobId, Tally};
-use crate::journal::{JobFolder, State};
+use crate::journal::State;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 
@@ -28,13 +29,6 @@ pub(in crate::commands) struct Existing<'a> {
     pub rules: Rules,
     /// The tenants that the job writes objects to.
     pub filled: BTreeSet<String>,
-}
-
-/// What happens to the unfinished job.
-pub(in crate::commands) enum Fate {
-    Continues,
-    /// It has written nothing, and its collection cannot be identified: a new job is planned.
-    Replaced,
 }
 
 impl Existing<'_> {
@@ -146,16 +140,41 @@ impl Existing<'_> {
         }
     }
 
+    /// True if a merge may overwrite objects.
+    pub async fn has_data(&self) -> Result<bool> {
+        let Collection::Found(definition) = self.there else {
+            return Ok(false);
+        };
+        let policy = self.session.context().policy;
+        let count = || self.client.count(self.name, &Tenant::NONE);
+        Ok(definition.has_tenants()? || policy.run("count objects", count).await? > 0)
+    }
+
+    /// True if the user has confirmed the merge for the job that continues, and this is still its collection.
+    pub async fn is_confirmed(&self, earlier: Option<&Earlier>) -> Result<bool> {
+        let Some(earlier) = earlier.filter(|it| it.continues()) else {
+            return Ok(false);
+        };
+        let marks = Marks::read(&earlier.folder, &earlier.state, self.name)?;
+        let policy = self.session.context().policy;
+        match ask(&policy, self.client, self.name, &marks).await? {
+            Same::Unknown(_) => earlier.has_committed(),
+            // A different collection is refused later.
+            Same::Yes(_) | Same::No(_) => Ok(true),
+        }
+    }
+
     /// Decides whether the unfinished job continues with this collection. `tally` counts what the job has committed to it.
     /// `holds_nothing_of_others` is asked for an unidentified collection: true if the job would write every object that it
     /// holds, so that writing them again changes nothing. That is the case if a run was killed during its first batches.
     pub async fn recognise(
         &self,
-        (folder, state): (&JobFolder, &State),
+        earlier: &Earlier,
         tally: impl FnOnce(&Job) -> Tally,
         holds_nothing_of_others: impl AsyncFnOnce(&Definition) -> Result<bool>,
     ) -> Result<Fate> {
         let (session, client, name) = (self.session, self.client, self.name);
+        let (folder, state) = earlier.job();
         let mut marks = Marks::read(folder, state, name)?;
         let found = match self.there {
             Collection::Found(found) => found,
@@ -192,7 +211,7 @@ impl Existing<'_> {
             }
             Continue::PlanAgain if self.rules.merge => {
                 match obligations::owed_at(folder, client)?.is_empty() {
-                    true => Ok(Fate::Replaced),
+                    true => Ok(Fate::Replaced(None)),
                     false => Err(obligations::cannot_undo(state, folder, &why(&same))),
                 }
             }

@@ -1,5 +1,6 @@
 //! What jobs share that write several collections: a failing one stops only those that refer to it.
 
+use crate::commands::session::{is_forbidden, is_refusal};
 use crate::commands::target::Target;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
@@ -78,6 +79,25 @@ pub(in crate::commands) fn with_complete(
         kept += &format!("; `{name}` is incomplete ({})", notes.join("; "));
     }
     error.with_kept(kept).with_hint(hint)
+}
+
+/// After a refusal, deletes the created collections that are still empty. A failure is only a warning, so that the
+/// refusal stays the error: the key may be allowed to create a collection and not to delete it. The job then keeps its
+/// obligations.
+pub(in crate::commands) async fn take_back_all(targets: Vec<&Target<'_>>, error: &Error) {
+    if !is_refusal(error) && !is_forbidden(error) {
+        return;
+    }
+    for target in targets {
+        let take_back = async {
+            target.take_back(error).await?;
+            target.disclaim().await
+        };
+        if let Err(failed) = take_back.await {
+            let why = format!("the new collection could not be deleted: {failed}");
+            target.session.warn(&why);
+        }
+    }
 }
 
 /// The definitions as a job records them: a single one as it is, several as a JSON array of texts.

@@ -14,8 +14,10 @@ mod existing;
 mod group;
 mod left;
 mod modules;
+mod plan;
 mod properties;
 mod references;
+mod restart;
 mod tenants;
 
 use std::sync::Arc;
@@ -27,26 +29,26 @@ use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
-pub(super) use compatibility::{check_lacks, lacking, lost_blobs, to_server, warn_of_erased};
+pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
 pub(super) use conflicts::{
-    ConflictSink, ExistingObjects, FoundConflicts, conflicts_by, fate_of_conflicts,
-    refuse_conflict, refuse_conflicts,
+    ConflictSink, ExistingObjects, FoundConflicts, refuse_conflict, refuse_conflicts,
 };
 pub(super) use contents::{Content, ContentHasher};
-pub(super) use created::{
-    Created, cancel_targets, has_only_active_tenants, remove_all, restart_question,
-};
+pub(super) use created::{Created, cancel_targets, has_only_active_tenants};
 pub(super) use creation::Made;
 pub use definition::Reshape;
 pub(super) use definition::Wanted;
-pub(super) use existing::{Existing, Fate};
+pub(super) use existing::Existing;
 pub(super) use group::{
-    Finished, decode_definitions, dependents, encode_definitions, subject_of, with_complete,
+    Finished, decode_definitions, dependents, encode_definitions, subject_of, take_back_all,
+    with_complete,
 };
 pub(super) use left::changes_since;
 pub(super) use modules::check_modules;
+pub(super) use plan::{ConflictCounts, describe_existence};
 pub(super) use properties::{Additions, check_merge};
 pub(super) use references::{BadReference, bad_reference};
+pub(super) use restart::{make_room, restart_questions};
 pub(super) use tenants::{Aliases, has_aliases};
 
 /// How messages name the end that the data comes from.

@@ -219,7 +219,7 @@ fn unsealed() -> Error {
         Kind::Difference,
         "the archive has no checksum at its end: it is unfinished, truncated or was edited",
     )
-    .with_hint(
+    .with_salvage_hint(
         "use an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify --reseal`",
     )
 }

@@ -1,6 +1,7 @@
 //! What the objects of a list are like, found by reading all of them once.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::convert::{Converter, Raw};
 use crate::archive::wrong_class::Classes;
@@ -14,7 +15,7 @@ const MAX_NAMES: usize = 100;
 const NAMED: usize = 5;
 
 /// Counts of objects.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Findings {
     pub objects: u64,
     /// Those that have an id or `properties`.
@@ -31,7 +32,7 @@ pub(super) struct Findings {
     /// The collections that they name.
     pub classes: Classes,
     /// What made the list unreadable.
-    pub failure: Option<Error>,
+    pub failure: Option<Arc<Error>>,
 }
 
 impl Findings {
@@ -40,7 +41,9 @@ impl Findings {
         if self.failure.is_none()
             && let Err(error) = self.try_add(converter, raw)
         {
-            self.failure = Some(error.within(format_args!("object {}", self.objects)));
+            self.failure = Some(Arc::new(
+                error.within(format_args!("object {}", self.objects)),
+            ));
         }
         self.objects += 1;
     }
@@ -82,7 +85,11 @@ impl Findings {
     /// Refuses objects with data that would be lost, and a list of which no object can be restored.
     pub fn check(&mut self) -> Result<()> {
         if let Some(error) = self.failure.take() {
-            return Err(error);
+            let copy = Error::new(error.kind(), error.message());
+            return Err(match error.hint() {
+                Some(hint) => copy.with_hint(hint),
+                None => copy,
+            });
         }
         if !self.unknown.is_empty() {
             let named = self.unknown.iter().take(NAMED);

@@ -77,12 +77,33 @@ pub(crate) struct Survey {
     converter: Arc<Converter>,
 }
 
+/// What the first pass has read. It does not depend on the definition of the collection.
+#[derive(Clone)]
+struct FirstPass {
+    source: Source,
+    outline: Outline,
+}
+
+impl FirstPass {
+    fn of(at: &Location, reading: &Reading) -> Result<Self> {
+        let source = Source::of(at, reading)?;
+        let outline = Outline::of(&source, &Converter::new(&source.reading(reading), None)?)?;
+        Ok(FirstPass { source, outline })
+    }
+}
+
 impl Survey {
     /// Reads the whole document once, also one that was ours and was edited.
     pub(crate) fn of(at: &Location, reading: &Reading) -> Result<Self> {
-        let source = Source::of(at, reading)?;
+        Survey::after(FirstPass::of(at, reading)?, reading)
+    }
+
+    fn after(pass: FirstPass, reading: &Reading) -> Result<Self> {
+        let FirstPass {
+            source,
+            mut outline,
+        } = pass;
         let reading = &source.reading(reading);
-        let mut outline = Outline::of(&source, &Converter::new(reading, None)?)?;
         if let Sort::Export(export) = &source.sort {
             outline.class = Some(export.collection.clone());
         }
@@ -266,13 +287,19 @@ impl Foreign {
 
 /// Opens a document that another program wrote. One that was ours and no longer has our layout is refused.
 pub(in crate::archive) fn open_document(at: &Location, reading: &Reading) -> Result<Found> {
-    let survey = Survey::of(at, reading)?;
+    let pass = FirstPass::of(at, reading)?;
+    let measured = pass.source.measure()?;
+    found(pass, measured, reading)
+}
+
+fn found(pass: FirstPass, measured: (u64, String), reading: &Reading) -> Result<Found> {
+    let survey = Survey::after(pass.clone(), reading)?;
     if survey.is_ours {
         return Err(broken_seal());
     }
     survey.wrong_class.refuse_all_of(survey.object_count)?;
     let own = (survey.wrong_class.count > 0).then(|| survey.header.collection.clone());
-    let (bytes, hash) = survey.source.measure()?;
+    let (bytes, hash) = measured.clone();
     Ok(Found {
         bytes,
         trailer: None,
@@ -282,6 +309,8 @@ pub(in crate::archive) fn open_document(at: &Location, reading: &Reading) -> Res
         foreign: Some(survey.foreign.clone()),
         header: survey.header.clone(),
         units: Box::new(WholeDocument {
+            pass,
+            measured,
             survey,
             own,
             buffers: Buffers::default(),
@@ -291,6 +320,9 @@ pub(in crate::archive) fn open_document(at: &Location, reading: &Reading) -> Res
 
 /// A document as one unit. It has no checksums.
 struct WholeDocument {
+    pass: FirstPass,
+    /// The size and the hash.
+    measured: (u64, String),
     survey: Survey,
     /// What is not of this collection is not handed out.
     own: Option<CollectionName>,
@@ -308,6 +340,10 @@ impl Units for WholeDocument {
 
     fn check(&self, _: u64) -> Result<()> {
         Ok(())
+    }
+
+    fn defined_by(&self, reading: &Reading) -> Option<Result<Found>> {
+        Some(found(self.pass.clone(), self.measured.clone(), reading))
     }
 
     fn read(&self, _: u64) -> Result<Box<dyn UnitReader>> {

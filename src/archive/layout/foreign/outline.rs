@@ -62,6 +62,7 @@ pub(super) struct Place {
 }
 
 /// A list of objects.
+#[derive(Clone)]
 pub(super) struct List {
     /// The names that lead to it; none if it is the whole file.
     pub path: Vec<String>,
@@ -70,7 +71,7 @@ pub(super) struct List {
 }
 
 /// What a JSON text holds.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Outline {
     pub metadata: Option<String>,
     pub schema: Option<String>,
@@ -286,6 +287,14 @@ pub(super) fn next_object(
 
 /// True if the file is one object after another, or a single one, and not a document that holds them.
 fn is_one_after_another(source: &Source) -> Result<bool> {
+    let is_document = |names: &[String]| {
+        let mut names = names.iter();
+        names.any(|name| ["schema", "objects", "classes"].contains(&name.as_str()))
+    };
+    // Most documents show it at once, and need not be read to their end.
+    if is_document(&top_names(source.open_beginning(64 << 10)?)) {
+        return Ok(false);
+    }
     let mut text = source.open_beginning(LONGEST_FIRST)?;
     if text.peek_token()? != Some(b'{') {
         return Ok(false);
@@ -294,16 +303,14 @@ fn is_one_after_another(source: &Source) -> Result<bool> {
     let Ok(first) = text.text() else {
         return Ok(false);
     };
-    let names = top_names(&first);
+    let names = top_names(Scanner::new(first.as_bytes()));
     let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
-    let is_document = has(&["schema", "objects", "classes"]);
     let is_object = has(&["id", "uuid", "_additional"]) && !has(&LISTS);
-    Ok(!is_document && (is_object || matches!(text.peek_token(), Ok(Some(b'{')))))
+    Ok(!is_document(&names) && (is_object || matches!(text.peek_token(), Ok(Some(b'{')))))
 }
 
 /// The names of an object's members; what cannot be read has none.
-fn top_names(object: &str) -> Vec<String> {
-    let mut text = Scanner::new(object.as_bytes());
+fn top_names(mut text: Scanner<impl std::io::Read>) -> Vec<String> {
     let mut names = Vec::new();
     let mut read = || -> Result<()> {
         text.token(b'{')?;

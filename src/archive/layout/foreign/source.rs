@@ -1,6 +1,7 @@
 //! The text of a file: JSON as it is; of a table, one object in each line.
 
 use std::io::{self, BufReader, Read};
+use std::sync::Arc;
 
 use super::Reading;
 use super::export::{Export, ParquetFile};
@@ -13,6 +14,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::parquet::{ColumnNames, ForeignReader};
 use crate::format::{Codec, Decoder, Scanner};
 use crate::storage::Stream;
+use crate::sync::Mutex;
 
 pub(super) type Text = Scanner<Box<dyn Read + Send>>;
 
@@ -26,6 +28,8 @@ pub(super) struct Source {
     pub sort: Sort,
     pub codec: Codec,
     columns: ColumnNames,
+    /// The hash of the bytes from the start of the file that were read so far, until it is measured.
+    hasher: Arc<Mutex<Option<blake3::Hasher>>>,
 }
 
 #[derive(Clone)]
@@ -43,6 +47,7 @@ impl Source {
             at: at.clone(),
             sort,
             codec,
+            hasher: Arc::new(Mutex::new(Some(blake3::Hasher::new()))),
             columns: ColumnNames {
                 id: reading.id_column.clone(),
                 vector: reading.vector_column.clone(),
@@ -136,8 +141,12 @@ impl Source {
         })
     }
 
-    fn decoded(&self) -> Result<Decoder<BufReader<Stream>>> {
-        let input = Stream::new(self.at.storage.read(&self.at.key)?);
+    fn decoded(&self) -> Result<Decoder<BufReader<Hashed>>> {
+        let input = Hashed {
+            stream: Stream::new(self.at.storage.read(&self.at.key)?),
+            offset: 0,
+            hasher: self.hasher.clone(),
+        };
         Decoder::new(self.codec, BufReader::with_capacity(64 << 10, input))
     }
 
@@ -148,17 +157,38 @@ impl Source {
         }
     }
 
-    /// The size and the hash of all its bytes.
+    /// The size and the hash of all its bytes. Reads only those that were not read as text. Call this once.
     pub fn measure(&self) -> Result<(u64, String)> {
-        let (mut bytes, mut hasher) = (0, blake3::Hasher::new());
+        let mut hasher = self.hasher.lock().take().unwrap_or_default();
+        // Only a single file is read as text.
+        let mut offset = hasher.count();
         for file in self.files() {
-            let handle = self.at.storage.read(&file)?;
-            bytes += handle.length()?;
+            let rest =
+                Stream::starting_at(self.at.storage.read(&file)?, std::mem::take(&mut offset));
             hasher
-                .update_reader(Stream::new(handle))
+                .update_reader(rest)
                 .map_err(|cause| Error::new(Kind::Failed, "cannot read it").with_cause(cause))?;
         }
-        Ok((bytes, hasher.finalize().to_hex().to_string()))
+        Ok((hasher.count(), hasher.finalize().to_hex().to_string()))
+    }
+}
+
+/// Reads a file from its start, and adds the bytes to its hash that nobody has read before.
+struct Hashed {
+    stream: Stream,
+    offset: u64,
+    hasher: Arc<Mutex<Option<blake3::Hasher>>>,
+}
+
+impl Read for Hashed {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.stream.read(buffer)?;
+        if let Some(hasher) = &mut *self.hasher.lock() {
+            let known = (hasher.count() - self.offset).min(count as u64);
+            hasher.update(&buffer[known as usize..count]);
+        }
+        self.offset += count as u64;
+        Ok(count)
     }
 }
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use super::diff;
+use crate::api::Outcomes;
 use crate::cli::args::restore::VerifyArgs;
 use crate::cli::exit::ExitCode;
-use crate::cli::run::several::Several;
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, Outcome};
 use crate::count::counted;
@@ -23,18 +23,19 @@ pub(in crate::cli::run) async fn verify(run: &Run, args: &VerifyArgs) -> Result<
 }
 
 async fn verify_all(run: &Run, args: &VerifyArgs, files: &[String]) -> Result<Done> {
-    let mut all = Several::default();
+    let mut all = Outcomes::default();
     for file in files {
         let outcome = verify_one(run, args, file).await;
         let outcome = outcome.map(|code| Outcome {
             exit_code: code.0,
             ..Outcome::default()
         });
-        if !all.add(run, file, outcome, false) {
+        all.add(&*run.screen, file, outcome);
+        if all.is_interrupted() {
             break;
         }
     }
-    Ok(all.done())
+    Ok(all.into())
 }
 
 async fn verify_one(run: &Run, args: &VerifyArgs, file: &str) -> Result<ExitCode> {

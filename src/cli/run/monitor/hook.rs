@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
 use super::super::signals;
+use crate::cli::args::env_file;
 use crate::cli::numbers;
 use crate::cli::render::clean;
 use crate::error::{Error, Kind, Result};
@@ -29,7 +31,8 @@ const SECRET_NAMES: [&str; 6] = [
     "AUTHORIZATION",
 ];
 /// Variables for the flags of this run that a hook must not see: they may contain secrets, or would start hooks again.
-const OWN: [&str; 7] = [
+const OWN: [&str; 8] = [
+    env_file::USED,
     "ELYSIACTL_HEADER",
     "ELYSIACTL_PING_URL",
     "ELYSIACTL_ON_SUCCESS",
@@ -72,6 +75,7 @@ impl Hook {
     pub async fn run(
         &self,
         input: String,
+        directory: Option<&Path>,
         variables: &[(&'static str, String)],
     ) -> std::result::Result<(), String> {
         let mut command = std::process::Command::new(self.program());
@@ -82,6 +86,9 @@ impl Hook {
             .stderr(Stdio::piped())
             // A group of its own can be killed as a whole.
             .process_group(0);
+        if let Some(directory) = directory.filter(|directory| directory.is_dir()) {
+            command.current_dir(directory);
+        }
         for (name, value) in std::env::vars_os() {
             if is_secret(&name.to_string_lossy(), &value.to_string_lossy()) {
                 command.env_remove(name);

@@ -7,8 +7,10 @@ mod ping;
 mod summary;
 pub(super) mod watch;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
+use super::surroundings::Resumed;
 use super::{connect, signals};
 use crate::cli::args::job::MonitoringArgs;
 use crate::cli::args::tools::JobsCommand;
@@ -18,7 +20,6 @@ use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Metrics, ProgressFile};
 use crate::cli::output::Clock;
 use crate::cli::screen::Screen;
-use crate::commands;
 use crate::error::{IoContext, Result};
 use crate::event::{Event, Reporter};
 use crate::journal::StateDir;
@@ -38,6 +39,8 @@ pub(super) struct Monitor {
     summary: Summary,
     /// The collections as typed, for a run that fails before its job starts.
     names: String,
+    /// Where hooks run.
+    directory: Option<PathBuf>,
 }
 
 impl Monitor {
@@ -45,6 +48,7 @@ impl Monitor {
     pub(super) fn start(
         invocation: &Invocation,
         environment: &Environment,
+        resumed: &Resumed,
         screen: &mut Screen,
     ) -> Result<Monitor> {
         let Some(args) = invocation.monitoring() else {
@@ -56,7 +60,7 @@ impl Monitor {
             let jobs = StateDir::look(&path);
             screen.attach(ProgressFile::start(jobs, Clock::system()));
         }
-        let settings = settings(args, of_profile(invocation, environment));
+        let settings = settings(args, of_profile(invocation, environment, resumed));
         let time_limit = settings.timeout.unwrap_or(TIME_LIMIT);
         let hook = |command: Option<String>| {
             let command = command.map(|command| Hook::parse(&command, time_limit));
@@ -71,6 +75,7 @@ impl Monitor {
                 Command::Col(command) => command.typed_names().join(","),
                 _ => String::new(),
             },
+            directory: resumed.directory.clone(),
         };
         if monitor.on_success.is_some() || monitor.on_failure.is_some() {
             screen.attach(monitor.summary.listener());
@@ -110,7 +115,9 @@ impl Monitor {
         if let Some(hook) = hook {
             let (text, mut variables) = self.summary.take(code, &self.names);
             variables.push(("ELYSIACTL_HOOK", name.to_owned()));
-            if let Err(why) = runtime.block_on(hook.run(text, &variables)) {
+            if let Err(why) =
+                runtime.block_on(hook.run(text, self.directory.as_deref(), &variables))
+            {
                 let program = hook.program();
                 screen.warn_after_end(&format!("the hook `{program}` {why}"), code);
             }
@@ -144,22 +151,20 @@ fn settings(args: &MonitoringArgs, profile: HookSettings) -> HookSettings {
 }
 
 /// The settings in the profile of this run. A hook that itself runs elysiactl does not run them again.
-fn of_profile(invocation: &Invocation, environment: &Environment) -> HookSettings {
+fn of_profile(
+    invocation: &Invocation,
+    environment: &Environment,
+    resumed: &Resumed,
+) -> HookSettings {
     let typed = invocation.cli.connection.profile.clone();
     let found = match &invocation.cli.command {
         _ if environment.get("ELYSIACTL_HOOK").is_some() => None,
-        Command::Jobs(JobsCommand::Resume(args)) => {
-            let profile = profile_of_job(invocation, environment, &args.id);
-            profile.and_then(|name| crate::cli::config::hooks(Some(&name), environment))
+        // A job continues with the profile of its first run.
+        Command::Jobs(JobsCommand::Resume(_)) => {
+            let profile = resumed.profile.as_deref();
+            profile.and_then(|name| crate::cli::config::hooks(Some(name), environment))
         }
         _ => crate::cli::config::hooks(typed.as_deref(), environment),
     };
     found.unwrap_or_default()
-}
-
-/// A job continues with the profile of its first run. If the job cannot be read, the command itself fails.
-fn profile_of_job(invocation: &Invocation, environment: &Environment, id: &str) -> Option<String> {
-    let state = StateDir::look(&connect::state_dir(invocation, environment).ok()?);
-    let id = commands::find_job(&state, id).ok()?;
-    state.job(&id)?.state.ok()?.reached?.profile
 }

@@ -253,7 +253,12 @@ impl<'a> View<'a> {
             ),
             Ok(state) => result(state),
         };
-        self.run.screen.data_of("job", words, members)
+        let screen = &self.run.screen;
+        screen.data_of(
+            "job",
+            || screen.names.in_text(&words()).into_owned(),
+            members,
+        )
     }
 }
 

@@ -97,7 +97,7 @@ impl Recreation {
         error
             .within(format!("collection `{}` is deleted and cannot be re-created now", self.name))
             .with_kept(format!("its definition is in `{}`", path.display()))
-            .with_hint("solve the problem that the server reports, then run `elysiactl jobs resume` to re-create it")
+            .with_hint(format!("solve the problem that the server reports, then run `elysiactl jobs resume {}` to re-create it", self.folder.id()))
     }
 
     /// Completes the definition, the tenants and their states, then discharges the obligation.

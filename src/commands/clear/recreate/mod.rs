@@ -205,7 +205,7 @@ impl Recreation {
             self.name,
             path.display()
         ))
-        .with_hint("solve the problem that the server reports, then run `elysiactl jobs resume` to re-create it")
+        .with_hint(format!("solve the problem that the server reports, then run `elysiactl jobs resume {}` to re-create it", self.folder.id()))
     }
 
     /// Updates the recorded definition and tenants, which may be hours old. True if the definition changed.

@@ -1,7 +1,7 @@
 //! `--switch-alias`: once the alias leads to the target, applications write there. A copy must then neither overwrite nor
 //! delete the target.
 
-use crate::commands::copy::CopyRequest;
+use crate::commands::copy::CopyOptions;
 use crate::commands::copy::request::{ALIAS, ALIASED};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -52,7 +52,7 @@ pub(in crate::commands::copy) fn in_use(alias: &str, target: &CollectionName) ->
 /// the job started. The alias now leads to `found`.
 pub(in crate::commands::copy) fn check_not_taken(
     state: &State,
-    (member, request): (Member, &CopyRequest),
+    (member, request): (Member, &CopyOptions),
     found: Option<&CollectionName>,
 ) -> Result<()> {
     let confirmed = ALIASED.of_member(member).of(state)?;

@@ -5,34 +5,34 @@ use std::collections::HashSet;
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::looked::Looked;
 use crate::commands::copy::plan::blocked_writes::check_estimate;
+use crate::commands::copy::plan::plan_with;
 use crate::commands::copy::plan::questions::check_cost;
-use crate::commands::copy::plan::{conflicts, plan_with};
 use crate::commands::obligations::definition::active;
 use crate::commands::session::estimate::{Cost, JSON, SAMPLED_TENANTS};
 use crate::commands::session::{Session, estimate};
-use crate::commands::target::{fate_of_conflicts, refuse_conflicts};
-use crate::count::{counted, grouped};
+use crate::commands::target::{ConflictCounts, refuse_conflicts};
 use crate::error::Result;
-use crate::job::{ConflictPolicy, Identity};
+use crate::job::ConflictPolicy;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
 use crate::weaviate::{Collection, CollectionSink, CollectionSource};
 
-/// Makes the same decisions as the real run and shows the plan. Changes nothing.
+/// Makes the same decisions as the real run and shows the plan. Changes nothing. `has_earlier` is true if there is
+/// an unfinished job.
 pub(in crate::commands::copy) async fn dry_run(
     session: &Session,
-    identity: &Identity,
     looked: &Looked,
     group: &[Looked],
+    has_earlier: bool,
 ) -> Result<()> {
     let request = &looked.request;
     let selected = count_selected(session, looked).await?;
-    let decided = decide(session, group, identity, (looked, selected)).await;
+    let decided = decide(session, looked, group, has_earlier, selected).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.clone(),
-        _ => conflicts(looked).to_owned(),
+        _ => request.rules().conflicts(&looked.there).to_owned(),
     };
-    let mut plan = plan_with(looked, (&conflicts, selected));
+    let mut plan = plan_with(looked, &conflicts, selected);
     let (ends, seen) = (&looked.ends, &looked.seen);
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
     let some = active.take(SAMPLED_TENANTS).cloned().collect();
@@ -54,14 +54,15 @@ pub(in crate::commands::copy) async fn dry_run(
 /// Refuses what the real run would refuse before its first write. For a merge, returns the conflicts by kind.
 async fn decide(
     session: &Session,
+    looked: &Looked,
     group: &[Looked],
-    identity: &Identity,
-    (looked, selected): (&Looked, Option<u64>),
+    has_earlier: bool,
+    selected: Option<u64>,
 ) -> Result<Option<String>> {
     let request = &looked.request;
     check_estimate(looked)?;
     looked.check(session, group).await?;
-    if session.check_unfinished(identity, &looked.ends.target)? {
+    if has_earlier {
         return Ok(Some(
             "not counted: an unfinished job writes to this collection".to_owned(),
         ));
@@ -79,14 +80,12 @@ async fn decide(
     }
     let new = changes.added + changes.lost;
     let all = selected.unwrap_or(looked.seen.count);
-    let equal = all.saturating_sub(changes.changed + new);
-    Ok(Some(format!(
-        "different: {}{}; equal: {}; new: {}",
-        counted(changes.changed, "existing object"),
-        fate_of_conflicts(request.on_conflict),
-        grouped(equal),
-        grouped(new)
-    )))
+    let counts = ConflictCounts {
+        different: changes.changed,
+        equal: all.saturating_sub(changes.changed + new),
+        new,
+    };
+    Ok(Some(counts.words(request.on_conflict)))
 }
 
 /// The number of objects that match the selection, in active tenants; `None` if everything is selected.

@@ -8,31 +8,24 @@ pub(super) mod questions;
 use crate::commands::copy::looked::Looked;
 use crate::commands::lookup;
 use crate::commands::source::Inactive;
-use crate::commands::target::{Additions, conflicts_by, lacking};
+use crate::commands::target::describe_existence;
 use crate::count::grouped;
 use crate::event::Plan;
-use crate::weaviate::Collection;
 
 /// The plan for dry runs and questions.
 pub(in crate::commands::copy) fn plan(looked: &Looked) -> Plan {
-    plan_with(looked, (conflicts(looked), None))
-}
-
-/// The possible conflicts, as far as they are known without a comparison.
-pub(in crate::commands::copy) fn conflicts(looked: &Looked) -> &'static str {
-    let request = &looked.request;
-    match &looked.there {
-        Collection::Alias(_) => "no, but an alias has this name",
-        Collection::Found(_) if !request.merge => "the collection exists; --merge is required",
-        Collection::Found(_) => conflicts_by(request.on_conflict),
-        Collection::Missing => "none: the collection is new",
-    }
+    plan_with(
+        looked,
+        looked.request.rules().conflicts(&looked.there),
+        None,
+    )
 }
 
 /// `selected` is the number of objects that match the selection, if they were counted.
 pub(in crate::commands::copy) fn plan_with(
     looked: &Looked,
-    (conflicts, selected): (&str, Option<u64>),
+    conflicts: &str,
+    selected: Option<u64>,
 ) -> Plan {
     let request = &looked.request;
     let (ends, seen) = (&looked.ends, &looked.seen);
@@ -40,11 +33,6 @@ pub(in crate::commands::copy) fn plan_with(
         "copy collection `{}` to `{}`",
         request.collection, request.name
     ));
-    let (exists, words) = match &looked.there {
-        Collection::Found(_) => (true, "yes"),
-        Collection::Alias(_) => (false, "no, but an alias has this name"),
-        Collection::Missing => (false, "no"),
-    };
     let source = format!(
         "`{}` at {} (Weaviate {})",
         request.collection,
@@ -52,17 +40,12 @@ pub(in crate::commands::copy) fn plan_with(
         ends.found.version
     );
     plan.field("source", source)
-        .server(ends.target.address(), &ends.version)
-        .typed("exists", words, exists);
+        .server(ends.target.address(), &ends.version);
+    describe_existence(&mut plan, &looked.there);
     request.subset.describe(&mut plan, seen.count, selected);
-    lookup::describe_definition(&mut plan, &looked.wanted.definition);
-    if !looked.wanted.changes.is_empty() {
-        plan.field("definition changed", looked.wanted.changes.join("; "));
-    }
-    if !looked.fitted.lacks.is_empty() {
-        plan.field("unknown to this server", lacking(&looked.fitted));
-    }
-    describe_additions(&mut plan, looked);
+    request
+        .rules()
+        .describe_definition(&mut plan, &looked.wanted, &looked.fitted, &looked.there);
     describe_tenants(&mut plan, looked);
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
@@ -83,25 +66,6 @@ pub(in crate::commands::copy) fn plan_with(
     blocked_writes::describe(&mut plan, looked);
     plan.field("protocol", lookup::protocol(&ends.target));
     plan
-}
-
-/// The properties that the collection to merge into lacks.
-fn describe_additions(plan: &mut Plan, looked: &Looked) {
-    let request = &looked.request;
-    let Collection::Found(found) = &looked.there else {
-        return;
-    };
-    let lacking = Additions::of(&looked.fitted.definition, found);
-    let Some(lacking) = lacking.ok().filter(|some| !some.is_empty()) else {
-        return;
-    };
-    let field = match request.force_schema {
-        true => "properties added",
-        false => "missing properties",
-    };
-    if request.merge {
-        plan.field(field, lacking.words());
-    }
 }
 
 fn describe_tenants(plan: &mut Plan, looked: &Looked) {

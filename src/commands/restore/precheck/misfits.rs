@@ -1,6 +1,6 @@
 //! Refuses objects that do not match the definition.
 
-use crate::commands::restore::RestoreRequest;
+use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{Error, Kind, Result};
 use crate::model::Definition;
@@ -16,7 +16,7 @@ pub(super) fn vector_words(name: &str) -> String {
 /// Refuses objects that do not match the definition.
 pub(super) fn check_fit(
     contents: &Contents,
-    request: &RestoreRequest,
+    request: &RestoreOptions,
     there: Option<&Definition>,
 ) -> Result<()> {
     let is_reshaped = !request.reshape.is_empty();

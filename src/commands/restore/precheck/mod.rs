@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::restore::RestoreRequest;
+use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::event::Event;
@@ -27,7 +27,7 @@ use selection::selection;
 /// What the check needs. It changes nothing.
 pub(super) struct Precheck<'a> {
     pub session: &'a Session,
-    pub request: &'a RestoreRequest,
+    pub request: &'a RestoreOptions,
     pub archive: &'a Archive,
     pub client: &'a Arc<Client>,
     pub name: &'a CollectionName,
@@ -68,7 +68,7 @@ impl Precheck<'_> {
     }
 
     /// The summary of the archived objects. Reads the archive only once.
-    async fn contents(&self, there: Option<&Definition>) -> Result<&Contents> {
+    pub async fn contents(&self, there: Option<&Definition>) -> Result<&Contents> {
         let selection = selection(self.request, self.archive, self.definition)?;
         let read = async || {
             if !self.session.is_dry_run {

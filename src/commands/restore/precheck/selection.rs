@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::archive::{Archive, Selection};
 use crate::commands::lookup;
 use crate::commands::obligations::definition::active;
-use crate::commands::restore::RestoreRequest;
+use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions;
 use crate::commands::restore::precheck::dimensions::{Known, There};
@@ -231,7 +231,7 @@ pub(in crate::commands::restore) fn count_of(archive: &Archive, selection: &Sele
 }
 
 /// The properties that hold references: those of the archive, and those of the definition that was given for it.
-fn references_of(request: &RestoreRequest, archive: &Archive) -> Result<BTreeSet<String>> {
+fn references_of(request: &RestoreOptions, archive: &Archive) -> Result<BTreeSet<String>> {
     let definitions = [
         Some(archive.last_definition()),
         request.reshape.schema.as_ref(),
@@ -250,7 +250,7 @@ fn references_of(request: &RestoreRequest, archive: &Archive) -> Result<BTreeSet
 
 /// The part of the archive that is restored, as far as it is known without reading it.
 pub(in crate::commands::restore) fn selection(
-    request: &RestoreRequest,
+    request: &RestoreOptions,
     archive: &Archive,
     definition: &Definition,
 ) -> Result<Selection> {

@@ -1,0 +1,93 @@
+//! `col clear` and `col rm`.
+
+use crate::api::{ClearOptions, Limits, Request};
+use crate::cli::args::collections::{ClearArgs, ClearMethod as MethodArg, RmArgs};
+use crate::cli::config::Purpose;
+use crate::cli::protect::refuse_protected;
+use crate::cli::run::request::Connections;
+use crate::cli::run::{Done, Run};
+use crate::commands::{ClearInactive, ClearMethod, Unfinished};
+use crate::error::{Kind, Result};
+use crate::model::CollectionName;
+
+pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
+    let ends = Connections::to(run.connect(Purpose::Destroy)?);
+    let names = unprotected(&args.names, &ends.main.protect)?;
+    let mut session = run.session(&args.tuning, &args.resume)?;
+    run.look_first(&mut session, args.force || args.resume.resume);
+    let backup_to = args.backup_folder()?;
+    let options = |name| ClearOptions {
+        delete_schema: args.delete_schema,
+        method: match args.method {
+            MethodArg::Auto => ClearMethod::Auto,
+            MethodArg::Recreate => ClearMethod::Recreate,
+            MethodArg::ById => ClearMethod::ById,
+        },
+        tenants: args.tenants.clone(),
+        subset: args.objects.subset(),
+        backup_to: backup_to.clone(),
+        inactive: inactive(args),
+        with_new: args.with_new,
+        block_writes: args.block_writes,
+        ..ClearOptions::new(name)
+    };
+    let limits = run.limits(&args.tuning, Limits::default());
+    let mut request = Request::clear(names.into_iter().map(options)).limits(limits);
+    request.is_forced = args.force;
+    run.carry_out(&session, &ends, request).await
+}
+
+pub(super) async fn remove(run: &Run, args: &RmArgs) -> Result<Done> {
+    let ends = Connections::to(run.connect(Purpose::Destroy)?);
+    let mut session = run.changing_session()?;
+    // `rm` has no --resume and no --restart: it always continues an interrupted deletion.
+    session.unfinished = Unfinished::Resume;
+    run.look_first(&mut session, args.force);
+    let names = unprotected(&args.names, &ends.main.protect)?;
+    let options = |name| ClearOptions {
+        delete_schema: true,
+        // Inactive tenants are deleted, too.
+        inactive: ClearInactive::Delete,
+        with_new: args.with_new,
+        is_removal: true,
+        ..ClearOptions::new(name)
+    };
+    // All nodes delete the collection, including nodes that are down now, as soon as they are up again.
+    let limits = Limits::default()
+        .allow_degraded(true)
+        .retry_for(session.policy.patience);
+    let mut request = Request::clear(names.into_iter().map(options)).limits(limits);
+    request.is_forced = args.force;
+    let mut done = run.carry_out(&session, &ends, request).await?;
+    done.error = done.error.map(|error| match error.kind() {
+        Kind::Mismatch => error.with_hint(
+            "find the unfinished job with `elysiactl jobs ls`, then run `elysiactl jobs resume ID` or `elysiactl jobs cancel ID`",
+        ),
+        _ => error,
+    });
+    Ok(done)
+}
+
+/// Refuses all collections if one is protected, by its name as typed or as the server writes it. Sends no request.
+fn unprotected(names: &[String], protect: &[String]) -> Result<Vec<CollectionName>> {
+    let check = |name: &String| {
+        refuse_protected(name, protect)?;
+        let name = CollectionName::parse(name)?;
+        refuse_protected(name.as_str(), protect)?;
+        Ok(name)
+    };
+    names.iter().map(check).collect()
+}
+
+fn inactive(args: &ClearArgs) -> ClearInactive {
+    match (
+        args.activate_tenants,
+        args.skip_inactive,
+        args.with_inactive,
+    ) {
+        (true, ..) => ClearInactive::Activate,
+        (_, true, _) => ClearInactive::Skip,
+        (.., true) => ClearInactive::Delete,
+        _ => ClearInactive::Refuse,
+    }
+}

@@ -1,0 +1,216 @@
+//! Hands a request to the library, asks its questions, and turns its outcomes into the result of the command.
+
+use std::io::IsTerminal as _;
+use std::sync::Arc;
+
+use crate::api::{Limits, Outcomes, Question, Request, Risk, Runner};
+use crate::cli::args::job::TuningArgs;
+use crate::cli::config::Purpose;
+use crate::cli::confirm::{Confirmer, Input, Policy as Answers};
+use crate::cli::exit::ExitCode;
+use crate::cli::protect::refuse_protected;
+use crate::cli::run::connect::Connected;
+use crate::cli::run::surroundings::Surroundings;
+use crate::cli::run::{Done, Run};
+use crate::cli::screen::{Screen, Slot};
+use crate::commands::question::Confirm;
+use crate::commands::request::{Access, Needs};
+use crate::commands::run::Caller;
+use crate::commands::{Running, Server, Servers, Session};
+use crate::engine::Stop;
+use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
+
+impl From<Access> for Purpose {
+    fn from(access: Access) -> Self {
+        match access {
+            Access::Read => Purpose::Read,
+            Access::Write => Purpose::Write,
+            Access::Destroy => Purpose::Destroy,
+        }
+    }
+}
+
+impl From<Outcomes> for Done {
+    fn from(outcomes: Outcomes) -> Self {
+        let archives = outcomes
+            .finished()
+            .filter_map(|(_, it)| it.archive.as_ref());
+        Done {
+            code: ExitCode(outcomes.exit_code()),
+            archives: archives.map(|path| path.display().to_string()).collect(),
+            error: outcomes.error.map(|(_, error)| error),
+        }
+    }
+}
+
+/// The servers of a command, each with its profile.
+pub(super) struct Connections {
+    pub main: Connected,
+    /// The source of a copy.
+    pub source: Option<Connected>,
+}
+
+impl Connections {
+    pub fn to(main: Connected) -> Self {
+        Connections { main, source: None }
+    }
+
+    pub fn servers(&self) -> Servers {
+        let server = |end: &Connected| Server {
+            reached: Some(end.reached.clone()),
+            ..Server::at(&end.connection)
+        };
+        Servers {
+            main: server(&self.main),
+            source: self.source.as_ref().map(server),
+        }
+    }
+
+    /// Refuses to delete or overwrite a collection that the profile protects now.
+    pub fn check_protected(&self, needs: &Needs) -> Result<()> {
+        let mut names = needs.destroyed.iter();
+        names.try_for_each(|name| refuse_protected(name, &self.main.protect))
+    }
+}
+
+impl Run {
+    /// `limits` with those that are typed, set by variables, or recorded as flags.
+    pub(super) fn limits(&self, tuning: &TuningArgs, mut limits: Limits) -> Limits {
+        let (is_given, typed) = (|id| self.line.given(id).is_some(), tuning.tuning());
+        limits.tuning.batch_size = typed.batch_size.or(limits.tuning.batch_size);
+        limits.tuning.workers = typed.workers.or(limits.tuning.workers);
+        if is_given("rate") {
+            limits.tuning.objects_per_second = typed.objects_per_second;
+            limits.tuning.bytes_per_second = typed.bytes_per_second;
+        }
+        if is_given("max_memory") {
+            limits.tuning.max_memory = typed.max_memory;
+        }
+        if is_given("retry_for") {
+            limits.retry_for = tuning.patience();
+        }
+        limits.allow_degraded |= tuning.allow_degraded;
+        limits
+    }
+
+    /// Carries out a request that is typed.
+    pub(super) async fn carry_out(
+        &self,
+        session: &Session,
+        ends: &Connections,
+        mut request: Request,
+    ) -> Result<Done> {
+        ends.check_protected(&request.work.needs())?;
+        let runner = self.runner(session, ends, &mut request)?;
+        self.done(runner.run(&request).await)
+    }
+
+    /// A runner that prints on the screen and asks at the terminal. Adds to the request what a resume needs.
+    pub(super) fn runner(
+        &self,
+        session: &Session,
+        ends: &Connections,
+        request: &mut Request,
+    ) -> Result<Runner> {
+        let surroundings = Surroundings::of(&self.line, &self.environment, &self.resumed);
+        request.caller = serde_json::to_value(surroundings).map_err(|cause| {
+            Error::new(Kind::Failed, "cannot record the command line").with_cause(cause)
+        })?;
+        let screen = self.screen.clone();
+        Ok(Runner(Caller {
+            session: Session {
+                reached: Some(ends.main.reached.clone()),
+                ..session.clone()
+            },
+            servers: ends.servers(),
+            confirm: Arc::new(self.asker(session, request.is_forced, &ends.main.protect)),
+            slots: Some(Arc::new(move |slot| Arc::new(Slot(screen.clone(), slot)))),
+        }))
+    }
+
+    /// Says what retention has deleted, and returns the result of the command.
+    pub(super) fn done(&self, outcomes: Outcomes) -> Result<Done> {
+        for (plan, pruned) in &outcomes.pruned {
+            self.show_needed(plan);
+            self.show_pruned(pruned, plan.verdicts.len(), false)?;
+        }
+        Ok(outcomes.into())
+    }
+
+    pub(super) fn asker(&self, session: &Session, force: bool, protect: &[String]) -> Asker {
+        Asker {
+            screen: self.screen.clone(),
+            stop: session.stop.clone(),
+            answers: Answers {
+                force,
+                no_input: self.invocation.cli.output.no_input,
+                protect: protect.to_vec(),
+            },
+        }
+    }
+}
+
+/// Asks at the terminal. A signal while it waits means no.
+pub(super) struct Asker {
+    screen: Arc<Screen>,
+    stop: Stop,
+    answers: Answers,
+}
+
+impl Asker {
+    /// Asks for the name of a collection whose data is deleted.
+    pub async fn destroy(&self, plan: &Plan, name: &str) -> Result<()> {
+        let (plan, name) = (self.screen.with_origin(plan), name.to_owned());
+        self.ask(!self.answers.force, move |confirmer| {
+            confirmer.destroy(&plan, &name)
+        })
+        .await
+    }
+
+    /// Asks for a yes; `flag` confirms in advance.
+    pub async fn agree(&self, plan: &Plan, question: String, flag: &'static str) -> Result<()> {
+        let plan = self.screen.with_origin(plan);
+        self.ask(true, move |confirmer| {
+            confirmer.agree(&plan, &question, flag)
+        })
+        .await
+    }
+
+    /// `waits` is false if the answer was given in advance.
+    async fn ask(
+        &self,
+        waits: bool,
+        question: impl FnOnce(Confirmer) -> Result<()> + Send + 'static,
+    ) -> Result<()> {
+        let confirmer = Confirmer::new(
+            self.answers.clone(),
+            Input::stdin(),
+            self.screen.stderr().clone(),
+        );
+        let asked = tokio::task::spawn_blocking(move || question(confirmer));
+        tokio::select! {
+            () = self.stop.asked(), if waits => {
+                Err(Error::new(Kind::Declined, "not confirmed: interrupted while waiting for the answer")
+                    .with_kept("nothing was changed"))
+            }
+            answer = asked => answer.map_err(|cause| {
+                Error::new(Kind::Failed, "cannot ask for confirmation").with_cause(cause)
+            })?,
+        }
+    }
+}
+
+impl Confirm for Asker {
+    fn confirm<'a>(&'a self, Question { plan, risk }: &'a Question) -> Running<'a, ()> {
+        match risk {
+            Risk::DataLoss(name) => Box::pin(self.destroy(plan, name.as_str())),
+            Risk::Cost(cost) => Box::pin(self.agree(plan, format!("{cost}."), "--revectorize")),
+            Risk::FlatObjects(text) => Box::pin(self.agree(plan, format!("{text}."), "--flat")),
+        }
+    }
+
+    fn can_ask(&self) -> bool {
+        !self.answers.no_input && std::io::stdin().is_terminal()
+    }
+}

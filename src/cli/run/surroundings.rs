@@ -1,0 +1,205 @@
+//! What a job records about its command line besides its request, and how `jobs resume` and `jobs cancel` get it back.
+//!
+//! A recorded flag is added to the command line unless it is typed there. Secrets are not recorded. What could start a
+//! program is used only if nobody else could have written the record.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args as _;
+use serde::{Deserialize, Serialize};
+
+use crate::cli::args::job::TuningArgs;
+use crate::cli::args::tools::JobsCommand;
+use crate::cli::args::{Command, CommandLine, Environment, Refusal, env_file};
+use crate::cli::config::places;
+use crate::cli::run::connect;
+use crate::commands::{Entry, Recorded};
+use crate::error::Result;
+use crate::journal::StateDir;
+
+/// The recorded flags about the connection, by the names of their members. The job's state has the others.
+const OF_CONNECTION: [&str; 4] = ["timeout", "transport", "wait_for_server", INSECURE];
+const INSECURE: &str = "insecure_skip_verify";
+const OF_LOG: [&str; 2] = ["log_file", "log_format"];
+const PATHS: [&str; 2] = ["log_file", "metrics_file"];
+const HOOKS: [&str; 2] = ["on_success", "on_failure"];
+/// Its path is a secret.
+const PING: &str = "ping_url";
+
+/// The part of a command line that is no part of its request.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Surroundings {
+    /// The values of each flag that was typed or set by its variable.
+    flags: BTreeMap<String, Vec<String>>,
+    /// Where hooks run.
+    directory: Option<PathBuf>,
+    env_file: Option<PathBuf>,
+    /// The folder above that of `config.toml`.
+    config_home: Option<PathBuf>,
+    has_ping: bool,
+}
+
+/// What a command has learned from the job that it names. Empty for other commands.
+#[derive(Debug, Default)]
+pub(super) struct Resumed {
+    pub profile: Option<String>,
+    /// Where the recorded hooks run.
+    pub directory: Option<PathBuf>,
+    pub has_ping: bool,
+    /// True if several jobs may run at the same time.
+    pub is_parallel: bool,
+    pub warnings: Vec<String>,
+}
+
+impl Surroundings {
+    pub fn of(line: &CommandLine, environment: &Environment, resumed: &Resumed) -> Self {
+        let tuning = TuningArgs::augment_args(clap::Command::new(""));
+        let of_tuning = tuning.get_arguments().map(|arg| arg.get_id().as_str());
+        let ids = of_tuning
+            .chain(OF_CONNECTION)
+            .chain(OF_LOG)
+            .filter(|id| *id != PING);
+        let values = |id: &str| {
+            let text = |value: OsString| {
+                let absolute = PATHS
+                    .contains(&id)
+                    .then(|| std::path::absolute(&value).ok());
+                absolute
+                    .flatten()
+                    .map_or(value, OsString::from)
+                    .into_string()
+                    .ok()
+            };
+            Some((
+                id.to_owned(),
+                line.given(id)?
+                    .into_iter()
+                    .map(text)
+                    .collect::<Option<_>>()?,
+            ))
+        };
+        let config = places::config_file(environment);
+        let is_text = |path: &PathBuf| path.to_str().is_some();
+        Surroundings {
+            flags: ids.filter_map(values).collect(),
+            directory: resumed
+                .directory
+                .clone()
+                .or(std::env::current_dir().ok())
+                .filter(is_text),
+            env_file: environment.get(env_file::USED).map(PathBuf::from),
+            config_home: config.and_then(|file| Some(file.parent()?.parent()?.to_owned())),
+            has_ping: resumed.has_ping || line.given(PING).is_some(),
+        }
+    }
+}
+
+/// The command line and the environment with what the named job has recorded. Starts the program again if that is an
+/// environment file. If the job cannot be read, nothing is added, and the command itself reports it.
+pub(super) fn recall(
+    words: &[OsString],
+    line: CommandLine,
+    environment: &mut Environment,
+) -> Result<(CommandLine, Resumed), Refusal> {
+    let is_resume = matches!(
+        line.invocation.cli.command,
+        Command::Jobs(JobsCommand::Resume(_))
+    );
+    let Ok(Some(recorded)) = named_job(&line, environment) else {
+        return Ok((line, Resumed::default()));
+    };
+    let mut resumed = Resumed {
+        profile: recorded.main.reached.and_then(|reached| reached.profile),
+        is_parallel: recorded.request.limits.parallel_collections.get() > 1,
+        ..Resumed::default()
+    };
+    let Ok(found) = serde_json::from_value::<Surroundings>(recorded.request.caller) else {
+        return Ok((line, resumed));
+    };
+    let id = &recorded.main.id;
+    if !recorded.is_trusted {
+        resumed.warnings.push(format!(
+            "the folder of job {id} belongs to another user, or others may write to it; its recorded hooks, metrics, log and --env-file are not used"
+        ));
+        return Ok((line, resumed));
+    }
+    let with_flags = |flags: Vec<String>| {
+        // After `--` everything is a name.
+        let (before, names) = words.split_at(
+            words
+                .iter()
+                .position(|word| word == "--")
+                .unwrap_or(words.len()),
+        );
+        [
+            before,
+            &flags.into_iter().map(OsString::from).collect::<Vec<_>>(),
+            names,
+        ]
+        .concat()
+    };
+    match found
+        .env_file
+        .filter(|_| environment.get(env_file::USED).is_none())
+    {
+        Some(path) if path.exists() => {
+            let words = with_flags(vec![format!("--env-file={}", path.display())]);
+            env_file::apply(&words, environment).map_err(Refusal::Usage)?;
+        }
+        Some(path) => resumed.warnings.push(format!(
+            "job {id} was started with --env-file `{}`, which is missing",
+            path.display()
+        )),
+        None => {}
+    }
+    let has_config = |home: &PathBuf| home.join("elysiactl/config.toml").exists();
+    if let Some(home) = found.config_home.filter(has_config) {
+        *environment = environment
+            .clone()
+            .with("XDG_CONFIG_HOME", &home.to_string_lossy());
+    }
+    let flag = |id: &str| id.replace('_', "-");
+    let is_typed =
+        |id: &str| line.given(id).is_some() && !line.invocation.variables.contains_key(&flag(id));
+    let mut flags = Vec::new();
+    for (id, values) in &found.flags {
+        let applies = is_resume || OF_CONNECTION.contains(&id.as_str());
+        // The certificate of another server is verified.
+        if !applies || is_typed(id) || id == INSECURE && is_typed("url") {
+            continue;
+        }
+        flags.extend(values.iter().map(|value| match value.as_str() {
+            "true" if !HOOKS.contains(&id.as_str()) => format!("--{}", flag(id)),
+            value => format!("--{}={value}", flag(id)),
+        }));
+    }
+    resumed.directory = found.directory.filter(|_| !HOOKS.into_iter().any(is_typed));
+    resumed.has_ping = found.has_ping;
+    if is_resume && found.has_ping && line.given(PING).is_none() {
+        resumed.warnings.push(format!(
+            "job {id} was started with --ping-url, whose address is not stored; pass it again, or no ping is sent"
+        ));
+    }
+    Ok((CommandLine::parse(with_flags(flags), environment)?, resumed))
+}
+
+/// The request of the job that `jobs resume` or `jobs cancel` names.
+fn named_job(line: &CommandLine, environment: &Environment) -> Result<Option<Recorded>> {
+    let jobs =
+        || connect::state_dir(&line.invocation, environment).map(|path| StateDir::look(&path));
+    match &line.invocation.cli.command {
+        Command::Jobs(JobsCommand::Resume(args)) => Entry::find(&jobs()?, &args.id)?
+            .to_resume(&jobs()?)
+            .map(Some),
+        Command::Jobs(JobsCommand::Cancel(args)) => match Entry::find(&jobs()?, &args.id)? {
+            Entry::Job(id) => {
+                Recorded::of_job(&jobs()?, &crate::commands::state_of_job(&jobs()?, &id)?).map(Some)
+            }
+            run => run.to_resume(&jobs()?).map(Some),
+        },
+        _ => Ok(None),
+    }
+}

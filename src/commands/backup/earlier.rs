@@ -1,0 +1,115 @@
+//! Decides whether an unfinished backup continues, before the collection is inspected.
+
+use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
+use crate::commands::backup::{BackupOperation, LACKING, lease};
+use crate::commands::driver::{Earlier, Fate};
+use crate::commands::identity::{
+    Continue, Marks, Same, ask, ask_activating, is_vouched_for, may_continue, record_move,
+};
+use crate::commands::obligations;
+use crate::commands::obligations::blocked_writes::must_end;
+use crate::commands::session::is_published;
+use crate::commands::session::notes::{ARCHIVE, age};
+use crate::commands::source::Inactive;
+use crate::count::counted;
+use crate::error::Result;
+use crate::journal::State;
+use crate::storage::{Staging, Storage};
+
+impl BackupOperation<'_> {
+    /// Sets the fate of the job, and undoes its temporary changes unless it still needs them.
+    pub(super) async fn decide_on(&self, earlier: &mut Earlier) -> Result<()> {
+        if earlier.continues()
+            && let Some(why) = self.why_outdated(&earlier.state)?
+        {
+            earlier.fate = Fate::Replaced(Some(why));
+        }
+        earlier.check_settings(self.session, &self.identity)?;
+        let (session, request, client) = (self.session, self.request, &self.client);
+        let (name, policy) = (&request.collection, session.context().policy);
+        let (folder, state) = (&earlier.folder, &earlier.state);
+        let marks = Marks::read(folder, state, name)?;
+        let same = match request.inactive {
+            Inactive::Activate => ask_activating(&policy, client, name, &marks, folder).await?,
+            _ => ask(&policy, client, name, &marks).await?,
+        };
+        if earlier.continues() && !is_published(state) {
+            let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
+            let has_committed = !matches!(same, Same::Unknown(_)) || earlier.has_committed()?;
+            let next = may_continue(session, (state, client), &same, has_committed)?;
+            if next == Continue::PlanAgain {
+                earlier.fate = replaced(format!(
+                    "job {job} has read nothing yet; the backup starts over"
+                ));
+            } else if needs_block(request, state) {
+                if is_still_blocked(session, request, client, folder).await? {
+                    return record_move(session, folder, state, client, name, &same).await;
+                }
+                earlier.fate = replaced(format!(
+                    "writes to `{name}` were accepted after job {job} was interrupted; the backup starts over"
+                ));
+            }
+        }
+        self.undo_changes(earlier, &same).await
+    }
+
+    fn why_outdated(&self, state: &State) -> Result<Option<String>> {
+        if self.is_too_old(state)? {
+            return Ok(Some(format!(
+                "job {} is too old to be resumed (--resume-within); the backup starts over",
+                state.job
+            )));
+        }
+        Ok(LACKING.of(state)?.map(|lost| {
+            let lost = counted(lost, "existing object");
+            format!("the server did not return {lost}; all objects are read again")
+        }))
+    }
+
+    fn is_too_old(&self, state: &State) -> Result<bool> {
+        Ok(age(state.started_at()?) > self.session.resume_within)
+    }
+
+    /// True if the job is replaced because it missed some objects.
+    pub(super) fn is_read_again(&self, earlier: &Earlier) -> Result<bool> {
+        let state = &earlier.state;
+        Ok(earlier.fate != Fate::Restarts && LACKING.is_in(state) && !self.is_too_old(state)?)
+    }
+
+    /// Allows writes again and deactivates tenants. If the collection cannot be identified, the job that runs next
+    /// deactivates them, because it is planned for the collection that is there now.
+    async fn undo_changes(&self, earlier: &Earlier, same: &Same) -> Result<()> {
+        let (session, client, name) = (self.session, &self.client, &self.request.collection);
+        let (folder, state) = earlier.job();
+        if !earlier.continues() {
+            must_end(folder)?;
+        }
+        obligations::release_blocks(session, folder, client).await?;
+        let owes = !folder.obligations()?.is_empty();
+        let home = state.address.as_deref();
+        if owes && !same.is_yes() && home.is_some_and(|home| home != client.address()) {
+            // At another address, only proof shows that this is the collection in which tenants were activated.
+            let why = "the job belongs to another server";
+            return Err(obligations::cannot_undo(state, folder, why));
+        }
+        if same.is_yes() || is_vouched_for(session, state, client, same) {
+            obligations::settle(session, folder, client, name).await?;
+            return record_move(session, folder, state, client, name, same).await;
+        }
+        match same {
+            Same::No(why) if owes && !(earlier.continues() && is_published(state)) => {
+                Err(obligations::cannot_undo(state, folder, why))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// True if another run deleted the unfinished archive: it deletes the lease, too. Any other loss leaves the lease.
+pub(super) fn was_swept(storage: &dyn Storage, state: &State) -> Result<bool> {
+    let Some(archive) = ARCHIVE.of(state)?.filter(|_| !is_published(state)) else {
+        return Ok(false);
+    };
+    let lease = lease::key(&state.spec.identity.source, &state.job);
+    Ok(!storage.exists(&lease)? && !Staging::of(storage, &archive).is_unfinished()?)
+}

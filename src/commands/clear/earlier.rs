@@ -1,0 +1,174 @@
+//! Compares the collection with that of an unfinished clear, and with the plan that the user has confirmed.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use crate::commands::clear::agreement::ask_for;
+use crate::commands::clear::give_up::{close, undo_deletion};
+use crate::commands::clear::plan::{ClearPlan, chosen, plan_clear};
+use crate::commands::clear::recreate::{self, Undone};
+use crate::commands::clear::selected::total;
+use crate::commands::clear::{ClearOptions, see_new_plan};
+use crate::commands::driver::{Earlier, Fate};
+use crate::commands::identity::{Continue, Doubt, Marks, Same, ask, may_continue, record_move};
+use crate::commands::obligations;
+use crate::commands::obligations::definition::Kept;
+use crate::commands::session::{Claimed, Session};
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::job::Phase;
+use crate::model::Tenant;
+use crate::weaviate::Client;
+
+/// Undoes the unfinished job. A collection that it has deleted is re-created, because only that job knows it. Tenants
+/// that it has activated are deactivated, if this is still the same collection.
+pub(super) async fn undo(
+    session: &Session,
+    request: &ClearOptions,
+    client: &Arc<Client>,
+    earlier: &Earlier,
+) -> Result<()> {
+    let (folder, state, name) = (&earlier.folder, &earlier.state, &request.collection);
+    let undone = undo_deletion(session, (folder, state), client).await?;
+    if !folder.obligations()?.is_empty() {
+        let marks = Marks::read(folder, state, name)?;
+        let same = ask(&session.context().policy, client, name, &marks).await?;
+        obligations::settle_by(session, earlier.job(), (client, name), &same).await?;
+    }
+    if undone == Undone::Replaced {
+        close(session, folder)?;
+    }
+    Ok(())
+}
+
+/// The plan after an unfinished job was undone. A collection that was just re-created needs no comparison; any other
+/// must be as the user has seen and confirmed it.
+pub(super) async fn plan_again(
+    session: &Session,
+    request: &ClearOptions,
+    shown: &ClearPlan,
+) -> Result<ClearPlan> {
+    let now = plan_clear(session, &shown.client, request, None).await?;
+    if !shown.found.is_there || now.is_within(shown, request) {
+        return Ok(now);
+    }
+    let name = &request.collection;
+    let message = format!("collection `{name}` changed since the plan was shown");
+    Err(Error::new(Kind::Difference, message)
+        .with_kept("nothing was deleted")
+        .with_hint("run the command again to see and confirm the new plan"))
+}
+
+/// Refuses a new job with a plan that was made for an unfinished one.
+pub(super) fn check_may_begin(request: &ClearOptions, plan: &ClearPlan) -> Result<()> {
+    let name = &request.collection;
+    if plan.is_resumed {
+        let message = format!("the unfinished clear of `{name}` has ended meanwhile");
+        return Err(Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was deleted by this run")
+            .with_hint("run the command again to see and confirm its plan"));
+    }
+    if !plan.found.is_there {
+        return Err(Error::new(
+            Kind::NotFound,
+            format!("there is no collection `{name}`"),
+        ));
+    }
+    Ok(())
+}
+
+/// Decides whether the collection is the one of the job.
+pub(super) async fn recognise(
+    session: &Session,
+    request: &ClearOptions,
+    plan: &ClearPlan,
+    earlier: &Earlier,
+) -> Result<Fate> {
+    let (folder, state) = earlier.job();
+    let (client, name) = (&plan.client, &request.collection);
+    if !plan.found.is_there || recreate::may_have_deleted(folder)? {
+        // The collection may be the old or the new one; the re-creation checks that itself.
+        return Ok(Fate::Continues);
+    }
+    let same = ask_for(session, request, client, (folder, state)).await?;
+    let has_committed = match &same {
+        Same::Unknown(_) => {
+            let job = folder.open_store()?.job;
+            // In the last phase each object is identified before it is deleted.
+            if job.phase == Phase::Finishing
+                || job.tally.batches > 0 && job.open_lanes().next().is_none()
+            {
+                return Ok(Fate::Continues);
+            }
+            job.tally.batches > 0
+        }
+        _ => true,
+    };
+    match may_continue(session, (state, client), &same, has_committed)? {
+        Continue::AsItIs => {
+            record_move(session, folder, state, client, name, &same).await?;
+            Ok(Fate::Continues)
+        }
+        // It has deleted nothing, and nothing identifies its collection. The user has confirmed a new plan.
+        Continue::PlanAgain if folder.obligations()?.is_empty() => Ok(Fate::Replaced(None)),
+        Continue::PlanAgain => {
+            let why = "it cannot be identified as the same collection";
+            Err(obligations::cannot_undo(state, folder, why))
+        }
+    }
+}
+
+/// The collection may have been replaced or filled after the plan was made.
+pub(super) async fn check_as_planned(
+    session: &Session,
+    request: &ClearOptions,
+    plan: &ClearPlan,
+) -> Result<()> {
+    let (client, name) = (&plan.client, &request.collection);
+    let policy = session.context().policy;
+    let changed = |why: &str| {
+        Error::new(
+            Kind::Difference,
+            format!("collection `{name}` changed since the plan was made: {why}"),
+        )
+        .with_kept("nothing was deleted")
+        .with_hint(see_new_plan(request.delete_schema))
+    };
+    match ask(&policy, client, name, &plan.marks).await? {
+        Same::Yes(_) => {}
+        Same::No(why) => return Err(changed(&why)),
+        Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {}
+        Same::Unknown(doubt) => return Err(changed(&doubt.to_string())),
+    }
+    if plan.allows_new(request) {
+        return Ok(());
+    }
+    let tenants: Vec<Tenant> = plan
+        .counts
+        .iter()
+        .map(|(tenant, _)| tenant.clone())
+        .collect();
+    let count = || client.count_in(name, &tenants);
+    let count = policy.run("count objects", count).await?;
+    if count > total(&plan.counts) {
+        return Err(changed(&format!(
+            "it now holds {}",
+            counted(count, "object")
+        )));
+    }
+    Ok(())
+}
+
+/// The tenants to clear. A pattern that now matches more tenants does not add them to a resumed job.
+pub(super) fn still_chosen(
+    request: &ClearOptions,
+    plan: &ClearPlan,
+    claimed: &Claimed,
+) -> Result<Vec<Tenant>> {
+    let mut chosen = chosen(request, &plan.found, &plan.tenants)?;
+    if let Some(kept) = Kept::read(&claimed.folder)?.filter(|_| claimed.is_resumed) {
+        let names: HashSet<&str> = kept.tenants.iter().map(|it| it.name.as_str()).collect();
+        chosen.retain(|tenant| tenant.name().is_none_or(|name| names.contains(name)));
+    }
+    Ok(chosen)
+}

@@ -1,0 +1,49 @@
+//! Cancels an unfinished copy.
+
+use std::sync::Arc;
+
+use crate::commands::copy::plan::alias;
+use crate::commands::identity::{as_source, check_address};
+use crate::commands::obligations;
+use crate::commands::server::Server;
+use crate::commands::session::Session;
+use crate::commands::session::cancel::{forget, remove};
+use crate::commands::target::cancel_targets;
+use crate::error::Result;
+use crate::journal::JobFolder;
+use crate::model::CollectionName;
+use crate::weaviate::Role;
+
+/// Cancels an unfinished copy: deactivates tenants of the source and restores settings of the target. The target is kept,
+/// unless `remove_target` is set and the job created it.
+pub(in crate::commands) async fn cancel(
+    session: &Session,
+    source: &Server,
+    target: &Server,
+    folder: JobFolder,
+    remove_target: bool,
+) -> Result<()> {
+    let state = folder.state()?;
+    if !folder.obligations()?.is_empty() {
+        let (source, target) = (source.client(Role::Source)?, target.client(Role::Target)?);
+        check_address(session, &as_source(&state)?, &source)?;
+        check_address(session, &state, &target)?;
+        if remove_target {
+            alias::check_not_switched(session, &target, &state).await?;
+        }
+        obligations::put_back(session, (&folder, &state), &source).await?;
+        // A job can be cancelled although its target cannot be reached.
+        let switched = alias::find_switched(session, &target, &state).await;
+        let kept = |name: &CollectionName| match &switched {
+            Ok(None) => format!("the partly copied collection `{name}` is kept"),
+            Ok(Some((alias, _))) => {
+                format!("`{name}` is kept and in use: alias `{alias}` was switched")
+            }
+            Err(error) => format!("`{name}` is kept and may be in use: {error}"),
+        };
+        cancel_targets(session, &target, (&folder, &state), (remove_target, kept)).await?;
+    }
+    forget(Arc::new(folder), &state, |folder| {
+        remove(session, folder, &state)
+    })
+}

@@ -1,0 +1,446 @@
+//! The life cycle of every job. Only [`Driver::drive`] locks, asks, refuses, resumes, starts over and records the request.
+//!
+//! A verb is an [`Operation`]: it knows its collections, and what an unfinished job has done to them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::commands::question::{Confirm, Question, Risk};
+use crate::commands::request::{Request, Work};
+use crate::commands::session::notes::{RESUMED, RUN};
+use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe, kept};
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::{Identity, JobId, JobKind, Spec};
+use crate::journal::{JobFolder, Obligation, State};
+use crate::model::CollectionName;
+
+/// What a verb adds to the life cycle, in the order of the calls.
+pub(super) trait Operation {
+    /// What is known about both ends before the first effect.
+    type Plan;
+
+    /// The verb, the source and the target. Only one unfinished job may have them.
+    fn key(&self) -> &Identity;
+
+    /// Refuses a job that belongs to other servers.
+    fn check_addresses(&self, job: &State) -> Result<()>;
+
+    /// What must be confirmed before the earlier job is undone at the user's request.
+    async fn restart_questions(&self, _: &Earlier) -> Result<Vec<Question>> {
+        Ok(Vec::new())
+    }
+
+    /// Checks that the source is that of the earlier job, and undoes the job's temporary changes there, so that the plan
+    /// sees the source as the user left it. May decide that the job is replaced. Not called in a dry run.
+    async fn recognise_source(&self, _: &mut Earlier) -> Result<()> {
+        Ok(())
+    }
+
+    /// Inspects both ends. Changes nothing.
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Self::Plan>;
+
+    /// What a later run must match to continue the job.
+    fn identity(&self, _: &Self::Plan) -> Identity {
+        self.key().clone()
+    }
+
+    /// The result of a `finished` job with the same identity, if nothing is left to do.
+    async fn repeat(&self, _: &Self::Plan, _finished: &State) -> Result<Option<Outcome>> {
+        Ok(None)
+    }
+
+    /// Shows the plan with estimates, and refuses what the real run would refuse before its first write.
+    async fn dry_run(&self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;
+
+    /// What must be confirmed. Empty if the user has confirmed it for the earlier job.
+    async fn questions(&self, _: &Self::Plan, _: Option<&Earlier>) -> Result<Vec<Question>> {
+        Ok(Vec::new())
+    }
+
+    /// The user has accepted a risk.
+    fn accept(&mut self, _: &mut Self::Plan, _: &Risk) {}
+
+    /// Shows the plan, and refuses what the servers, the keys or the destination do not allow.
+    async fn check(&mut self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;
+
+    /// Decides whether the earlier job continues with the collections that are there now.
+    async fn recognise(&self, plan: &Self::Plan, earlier: &Earlier) -> Result<Fate>;
+
+    /// Before a new job: undoes what the earlier one has done, and refuses a target that cannot be used. Returns the
+    /// obligations that the new job takes over.
+    async fn make_room(
+        &self,
+        plan: &mut Self::Plan,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Obligation>>;
+
+    /// Deletes the earlier job, which has no obligations left.
+    fn discard(&self, folder: JobFolder, _: &State) -> Result<()> {
+        folder.remove()
+    }
+
+    /// The options, as the job records them.
+    fn work(&self) -> Work;
+
+    /// Creates the job with what its stages need.
+    async fn begin(&self, plan: &mut Self::Plan, new: NewJob<'_>) -> Result<Claimed>;
+
+    /// Runs the job, and undoes its temporary changes however it ends.
+    async fn run(&mut self, plan: Self::Plan, claimed: Claimed) -> Result<Outcome>;
+}
+
+/// The unfinished job with the same key. It is locked; its journal is not open.
+pub(super) struct Earlier {
+    pub folder: Arc<JobFolder>,
+    pub state: State,
+    pub fate: Fate,
+}
+
+/// What happens to an unfinished job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// The user has not said what to do with it.
+    Refused,
+    Continues,
+    /// It is undone, as the user has asked, and a new job starts.
+    Restarts,
+    /// It cannot continue, and a new job starts. With the reason, if the user should know it.
+    Replaced(Option<String>),
+}
+
+impl Earlier {
+    /// Finds and locks the unfinished job with this key.
+    pub fn find(session: &Session, key: &Identity, wish: Unfinished) -> Result<Option<Self>> {
+        let fate = match wish {
+            Unfinished::Refuse => Fate::Refused,
+            Unfinished::Resume => Fate::Continues,
+            Unfinished::Restart => Fate::Restarts,
+        };
+        Ok(session.unfinished(key)?.map(|(folder, state)| Earlier {
+            folder: Arc::new(folder),
+            state,
+            fate,
+        }))
+    }
+
+    pub fn continues(&self) -> bool {
+        self.fate == Fate::Continues
+    }
+
+    pub fn is_refused(&self) -> bool {
+        self.fate == Fate::Refused
+    }
+
+    /// The folder and the state.
+    pub fn job(&self) -> (&JobFolder, &State) {
+        (&self.folder, &self.state)
+    }
+
+    /// True if the job has committed a batch. Opens its journal.
+    pub fn has_committed(&self) -> Result<bool> {
+        Ok(self.folder.open_store()?.job.tally.batches > 0)
+    }
+
+    /// The tenants of a collection that the job has activated and not deactivated again.
+    pub fn activated(&self, name: &CollectionName) -> Result<BTreeSet<String>> {
+        let owed = self.folder.obligations()?.into_iter();
+        let activated = owed.filter_map(|owed| match owed {
+            Obligation::WokenTenants {
+                collection,
+                tenants,
+                ..
+            } if collection == name.as_str() => Some(tenants),
+            _ => None,
+        });
+        Ok(activated.flatten().collect())
+    }
+
+    /// Refuses to continue the job if the request differs from the job's in more than its limits.
+    pub fn check_settings(&self, session: &Session, asked: &Identity) -> Result<()> {
+        let differences = self.state.spec.identity.differences(asked);
+        if differences.is_empty() || !self.continues() {
+            return Ok(());
+        }
+        session.reporter.event(&Event::Differences(&differences));
+        let names = differences.iter().map(|(name, ..)| format!("`{name}`"));
+        let message = format!(
+            "job {} was started with different settings: {}",
+            self.state.job,
+            names.collect::<Vec<_>>().join(", ")
+        );
+        Err(Error::new(Kind::Mismatch, message)
+            .with_hint("use the settings of the first run, or pass --restart to start over"))
+    }
+
+    /// The error that leaves the decision to the user.
+    pub fn refusal(&self, session: &Session) -> Error {
+        let State { job, stopped, .. } = &self.state;
+        // After a kill the summary is a little behind; the journal is not. Opening it changes its files.
+        let opened = (!session.is_dry_run).then(|| self.folder.open_store().ok());
+        let tally = opened.flatten().map_or(self.state.tally, |it| it.job.tally);
+        let why = stopped.as_ref().map(|it| format!(": {}", it.message));
+        let message = format!(
+            "an earlier {} of {} is unfinished (job {job}){}",
+            self.state.spec.identity.kind,
+            describe(&self.state.spec.identity),
+            why.unwrap_or_default()
+        );
+        let hint = match (&self.state.reached, &session.reached) {
+            (Some(there), Some(here)) if there.url != here.url => format!(
+                "that job belongs to {}, and this run connects to {}; run `elysiactl jobs resume {job}` or `elysiactl jobs cancel {job}` first, or use another --state-dir for each server",
+                there.url, here.url
+            ),
+            _ => "pass --resume to continue, or --restart to start over".to_owned(),
+        };
+        Error::new(Kind::Mismatch, message)
+            .with_kept(kept(&self.state, &tally))
+            .with_hint(hint)
+    }
+
+    /// The error for a job that is resumed by its id although its plan must be confirmed again.
+    fn needs_confirmation(&self) -> Error {
+        let command = match self.state.spec.identity.kind {
+            JobKind::Restore => "restore --merge",
+            JobKind::Copy => "copy --merge",
+            JobKind::Backup | JobKind::Clear => "clear",
+        };
+        let message = format!(
+            "job {} has not changed anything yet, and collection `{}` cannot be identified as the confirmed one",
+            self.state.job,
+            self.state.collection()
+        );
+        Error::new(Kind::Mismatch, message).with_hint(format!(
+            "run `elysiactl col {command} … --resume` to see and confirm the plan; if you know that it is the same collection, pass --moved"
+        ))
+    }
+}
+
+/// Takes operations through the life cycle, for one request.
+#[derive(Clone)]
+pub(super) struct Driver<'a> {
+    pub session: &'a Session,
+    pub request: &'a Request,
+    pub unfinished: Unfinished,
+    /// `None` if the caller has asked its own questions.
+    pub confirm: Option<&'a dyn Confirm>,
+    /// The run that the jobs belong to.
+    pub run: Option<&'a JobId>,
+    /// True if the user has named a job or a run, and has not seen the plan again.
+    pub is_by_id: bool,
+    /// What a job records in the place of its own work, if it is a step of that work.
+    pub step_of: Option<Work>,
+}
+
+impl<'a> Driver<'a> {
+    /// A driver for one job, which asks nothing.
+    pub fn new(session: &'a Session, request: &'a Request) -> Self {
+        Driver {
+            session,
+            request,
+            unfinished: session.unfinished,
+            confirm: None,
+            run: None,
+            is_by_id: false,
+            step_of: None,
+        }
+    }
+
+    /// Plans the operation, and runs it as a new job or as the unfinished one.
+    pub async fn drive<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
+        let session = self.session;
+        let _claim = session.claim(operation.key())?;
+        let mut earlier = Earlier::find(session, operation.key(), self.unfinished)?;
+        if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
+            operation.check_addresses(&earlier.state)?;
+            if !session.is_dry_run {
+                if earlier.fate == Fate::Restarts && self.confirm.is_some() {
+                    let questions = Box::pin(operation.restart_questions(earlier)).await?;
+                    self.ask(&questions).await?;
+                }
+                Box::pin(operation.recognise_source(earlier)).await?;
+                earlier.state = earlier.folder.state()?;
+            }
+        }
+
+        let mut plan = Box::pin(operation.plan(earlier.as_ref())).await?;
+        let identity = operation.identity(&plan);
+        if earlier.is_none()
+            && self.unfinished == Unfinished::Resume
+            && let Some(finished) = session.last_finished(&identity)?
+            && let Some(outcome) = Box::pin(operation.repeat(&plan, &finished)).await?
+        {
+            return Ok(outcome);
+        }
+        if session.is_dry_run {
+            Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
+            return self
+                .admit(earlier.as_ref(), &identity)
+                .map(|()| Outcome::default());
+        }
+        self.admit(earlier.as_ref(), &identity)?;
+        self.confirm_plan(operation, &mut plan, earlier.as_ref())
+            .await?;
+        Box::pin(operation.check(&plan, earlier.as_ref())).await?;
+
+        if let Some(earlier) = earlier.as_mut().filter(|it| it.continues()) {
+            earlier.fate = Box::pin(operation.recognise(&plan, earlier)).await?;
+        }
+        let claimed = match earlier {
+            Some(earlier) if earlier.continues() => self.resume(operation.work(), earlier)?,
+            earlier => Box::pin(self.start(operation, &mut plan, earlier)).await?,
+        };
+        Box::pin(operation.run(plan, claimed)).await
+    }
+
+    /// Refuses an unfinished job that this run may neither continue nor replace.
+    fn admit(&self, earlier: Option<&Earlier>, identity: &Identity) -> Result<()> {
+        match earlier {
+            Some(earlier) if earlier.is_refused() => Err(earlier.refusal(self.session)),
+            Some(earlier) => earlier.check_settings(self.session, identity),
+            None => Ok(()),
+        }
+    }
+
+    async fn confirm_plan<O: Operation>(
+        &self,
+        operation: &mut O,
+        plan: &mut O::Plan,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
+        let resumed = earlier.filter(|it| self.is_by_id && it.continues());
+        if self.confirm.is_none() && resumed.is_none() {
+            return Ok(());
+        }
+        let questions = Box::pin(operation.questions(plan, earlier)).await?;
+        if let Some(earlier) = resumed.filter(|_| !questions.is_empty()) {
+            return Err(earlier.needs_confirmation());
+        }
+        self.ask(&questions).await?;
+        for question in &questions {
+            operation.accept(plan, &question.risk);
+        }
+        Ok(())
+    }
+
+    /// Fails unless every answer is yes.
+    pub async fn ask(&self, questions: &[Question]) -> Result<()> {
+        if let Some(confirm) = self.confirm {
+            for question in questions {
+                confirm.confirm(question).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Opens the unfinished job. From now on it has the request of this run.
+    fn resume(&self, work: Work, earlier: Earlier) -> Result<Claimed> {
+        let folder = earlier.folder;
+        let opened = folder.open_store()?;
+        self.record(work, &folder)?;
+        let runs = RESUMED.of(&folder.state()?)?.unwrap_or(0) + 1;
+        let state = folder.update_state(|state| {
+            RESUMED.set(state, &runs);
+            self.note_run(state);
+        })?;
+        Ok(Claimed {
+            folder,
+            opened,
+            state,
+            is_resumed: true,
+        })
+    }
+
+    /// Starts a new job in the place of the earlier one, if any.
+    async fn start<O: Operation>(
+        &self,
+        operation: &O,
+        plan: &mut O::Plan,
+        mut earlier: Option<Earlier>,
+    ) -> Result<Claimed> {
+        if let Some(Fate::Replaced(Some(why))) = earlier.as_ref().map(|it| &it.fate) {
+            self.session.warn(why);
+        }
+        let taken_over = operation.make_room(plan, earlier.as_ref()).await?;
+        let discard = |earlier: Earlier| {
+            for owed in earlier.folder.obligations()? {
+                if earlier.fate == Fate::Restarts || taken_over.contains(&owed) {
+                    earlier.folder.discharge(&owed)?;
+                }
+            }
+            operation.discard(sole(earlier.folder)?, &earlier.state)
+        };
+        // Obligations are recorded in one of the two jobs at any time.
+        if let Some(earlier) = earlier.take_if(|_| taken_over.is_empty()) {
+            discard(earlier)?;
+        }
+        let new = NewJob {
+            driver: self,
+            work: operation.work(),
+            taken_over: &taken_over,
+        };
+        let claimed = operation.begin(plan, new).await?;
+        earlier.map_or(Ok(()), discard)?;
+        Ok(claimed)
+    }
+
+    fn record(&self, work: Work, folder: &JobFolder) -> Result<()> {
+        let work = self.step_of.clone().unwrap_or(work);
+        self.request
+            .save(work, |name, bytes| folder.save(name, bytes))
+    }
+
+    fn note_run(&self, state: &mut State) {
+        if let Some(run) = self.run {
+            RUN.set(state, &run.to_string());
+        }
+    }
+}
+
+/// A job that is about to be created.
+pub(super) struct NewJob<'a> {
+    pub driver: &'a Driver<'a>,
+    work: Work,
+    taken_over: &'a [Obligation],
+}
+
+impl NewJob<'_> {
+    /// Creates the job with an empty journal. The request, the files that `fill` writes and the state as `note` changes it
+    /// appear together with the job, because it cannot continue without them.
+    pub fn create(
+        self,
+        identity: Identity,
+        fill: impl FnOnce(&JobFolder) -> Result<()>,
+        note: impl FnOnce(&mut State),
+    ) -> Result<Claimed> {
+        let session = self.driver.session;
+        let spec = Spec {
+            identity,
+            tuning: session.tuning.clone(),
+        };
+        let folder = session.state.create_with(&spec, session.store, |folder| {
+            folder.update_state(|state| {
+                state.reached.clone_from(&session.reached);
+                self.driver.note_run(state);
+                note(state);
+            })?;
+            self.driver.record(self.work, folder)?;
+            for owed in self.taken_over {
+                folder.save_obligation(owed)?;
+            }
+            fill(folder)
+        })?;
+        Ok(Claimed {
+            opened: folder.open_store()?,
+            state: folder.state()?,
+            folder: Arc::new(folder),
+            is_resumed: false,
+        })
+    }
+}
+
+/// The folder of a job that nothing else in this process uses any more.
+pub(super) fn sole(folder: Arc<JobFolder>) -> Result<JobFolder> {
+    Arc::try_unwrap(folder)
+        .map_err(|folder| Error::new(Kind::Locked, format!("job {} is still in use", folder.id())))
+}

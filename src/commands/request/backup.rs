@@ -1,0 +1,99 @@
+//! The options of a backup.
+
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::archive::Format;
+use crate::commands::pipes::Delivery;
+use crate::commands::source::Inactive;
+use crate::commands::subset::Subset;
+use crate::format::Codec;
+use crate::model::CollectionName;
+
+/// The backup of one collection.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BackupOptions {
+    /// The name of the collection.
+    pub collection: CollectionName,
+    /// The collections that are backed up by the same command, including itself. Each is a job of its own.
+    #[serde(skip)]
+    pub(crate) group: Vec<CollectionName>,
+    /// The folder for the archive; created if missing.
+    pub destination: PathBuf,
+    /// The layout.
+    pub format: Format,
+    /// The compression.
+    pub codec: Codec,
+    /// True to back up only the definition.
+    pub schema_only: bool,
+    /// True to check the finished archive for damage and compare it with the collection.
+    pub verify: bool,
+    /// True to leave vectors out.
+    pub skip_vectors: bool,
+    /// The selected tenants; empty means all.
+    pub tenants: Vec<String>,
+    /// What happens to selected tenants that are inactive.
+    pub inactive: Inactive,
+    /// The selected objects and properties.
+    pub subset: Subset,
+    /// Whether the group of the archive's files may read them.
+    pub is_group_readable: bool,
+    /// What the user says about the archive.
+    pub labels: Labels,
+    /// Set to block writes while the collection is read.
+    pub block_writes: Option<BlockedUntil>,
+    /// Who gets the archive as a stream. The destination is then only a folder for working files.
+    #[serde(skip)]
+    pub(crate) delivery: Option<Delivery>,
+    /// After a verified backup, keep the archives of this number of runs and delete older ones.
+    pub keep_last: Option<NonZeroU32>,
+}
+
+impl BackupOptions {
+    /// Everything in the collection, as a folder of JSON lines with zstd.
+    pub fn new(collection: CollectionName, destination: impl Into<PathBuf>) -> Self {
+        BackupOptions {
+            collection,
+            group: Vec::new(),
+            destination: destination.into(),
+            format: Format::Jsonl,
+            codec: Codec::Zstd,
+            schema_only: false,
+            verify: false,
+            skip_vectors: false,
+            tenants: Vec::new(),
+            inactive: Inactive::Refuse,
+            subset: Subset::default(),
+            is_group_readable: false,
+            labels: Labels::default(),
+            block_writes: None,
+            delivery: None,
+            keep_last: None,
+        }
+    }
+}
+
+/// Until when a backup blocks writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BlockedUntil {
+    /// Until the collection is read, and at most for this time in each run.
+    Read(Option<Duration>),
+    /// Until the collection is cleared after the backup.
+    Cleared,
+}
+
+/// What the user says about an archive. Its header keeps it, so it is a part of the job's identity.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Labels {
+    /// Words to select archives by.
+    pub tags: Vec<String>,
+    /// Any text.
+    pub note: String,
+    /// The name of the cluster; empty to use its address.
+    pub cluster: String,
+}

@@ -1,0 +1,104 @@
+//! The options of a clear.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::subset::Subset;
+use crate::error::{Error, Kind, Result};
+use crate::model::CollectionName;
+
+/// The clear of one collection.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ClearOptions {
+    /// The name of the collection.
+    pub collection: CollectionName,
+    /// True to delete the collection as well.
+    pub delete_schema: bool,
+    /// The method.
+    pub method: ClearMethod,
+    /// The tenants to clear; empty means all.
+    pub tenants: Vec<String>,
+    /// The objects to delete. A selection of properties makes no sense here.
+    pub subset: Subset,
+    /// Where to back the collection up before anything is deleted.
+    pub backup_to: Option<PathBuf>,
+    /// What happens to inactive tenants.
+    pub inactive: ClearInactive,
+    /// True to delete what is written after the plan, too. It is needed where the whole collection is deleted: by id, what
+    /// is written after the plan is kept.
+    pub with_new: bool,
+    /// True to block writes from the start of the backup until the collection is deleted.
+    pub block_writes: bool,
+    /// True for `col rm`, whose plan speaks of a deletion.
+    pub(crate) is_removal: bool,
+}
+
+impl ClearOptions {
+    /// All objects of the collection. The definition is kept.
+    pub fn new(collection: CollectionName) -> Self {
+        ClearOptions {
+            collection,
+            delete_schema: false,
+            method: ClearMethod::Auto,
+            tenants: Vec::new(),
+            subset: Subset::default(),
+            backup_to: None,
+            inactive: ClearInactive::Refuse,
+            with_new: false,
+            block_writes: false,
+            is_removal: false,
+        }
+    }
+}
+
+/// How a collection is cleared.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClearMethod {
+    /// Re-create the collection if that is exact on this server, otherwise delete by id.
+    #[default]
+    Auto,
+    /// Delete the collection and create it again.
+    Recreate,
+    /// Delete the objects in batches.
+    ById,
+}
+
+impl ClearMethod {
+    /// The name on the command line.
+    pub fn name(self) -> &'static str {
+        match self {
+            ClearMethod::Auto => "auto",
+            ClearMethod::Recreate => "recreate",
+            ClearMethod::ById => "by-id",
+        }
+    }
+
+    /// The method of that name.
+    pub fn parse(name: &str) -> Result<Self> {
+        [ClearMethod::Auto, ClearMethod::Recreate, ClearMethod::ById]
+            .into_iter()
+            .find(|method| method.name() == name)
+            .ok_or_else(|| {
+                Error::new(Kind::Usage, format!("unknown method `{name}`"))
+                    .with_hint("use auto, recreate or by-id")
+            })
+    }
+}
+
+/// What happens to inactive tenants, whose objects cannot be counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClearInactive {
+    /// Refuse to clear a collection that has inactive tenants.
+    #[default]
+    Refuse,
+    /// Activate them to count their objects, then deactivate them again.
+    Activate,
+    /// Keep them and their objects.
+    Skip,
+    /// Delete their objects without counting them.
+    Delete,
+}

@@ -1,0 +1,87 @@
+//! The options of a copy.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::source::Inactive;
+use crate::commands::subset::Subset;
+use crate::commands::target::Reshape;
+use crate::job::ConflictPolicy;
+use crate::model::CollectionName;
+
+/// The copy of one collection.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CopyOptions {
+    /// The name of the source.
+    pub collection: CollectionName,
+    /// The name of the target.
+    pub name: CollectionName,
+    /// The selected tenants, as names or patterns; empty means all.
+    pub tenants: Vec<String>,
+    /// What happens to selected tenants that are inactive.
+    pub inactive: Inactive,
+    /// The selected objects and properties.
+    pub subset: Subset,
+    /// True to leave vectors out.
+    pub skip_vectors: bool,
+    /// True to let the target's server compute missing vectors.
+    pub revectorize: bool,
+    /// Leave cross-references out, and the properties that hold them.
+    pub skip_references: bool,
+    /// True to write to an existing collection.
+    pub merge: bool,
+    /// What happens to existing objects that differ.
+    pub on_conflict: ConflictPolicy,
+    /// True to continue if the server creates the definition with differences or does not support some settings.
+    pub force_schema: bool,
+    /// The user's changes to the definition.
+    pub reshape: Reshape,
+    /// True to compare every object afterwards.
+    pub verify: bool,
+    /// True to copy what was changed in the source in the meantime.
+    pub catch_up: bool,
+    /// The alias that leads to the target at the end.
+    pub switch_alias: Option<String>,
+    /// Set to block writes to the source while the last changes are copied.
+    pub block_writes: Option<BlockWrites>,
+    /// Stands for `reshape` in a job that has recorded only the changed definition: the hash of the changes.
+    pub(crate) reshape_hash: Option<String>,
+}
+
+impl CopyOptions {
+    /// Everything in `collection`, into a new collection called `name`.
+    pub fn new(collection: CollectionName, name: CollectionName) -> Self {
+        CopyOptions {
+            collection,
+            name,
+            tenants: Vec::new(),
+            inactive: Inactive::Refuse,
+            subset: Subset::default(),
+            skip_vectors: false,
+            revectorize: false,
+            skip_references: false,
+            merge: false,
+            on_conflict: ConflictPolicy::Overwrite,
+            force_schema: false,
+            reshape: Reshape::default(),
+            verify: false,
+            catch_up: false,
+            switch_alias: None,
+            block_writes: None,
+            reshape_hash: None,
+        }
+    }
+}
+
+/// How writes to the source are blocked at the end of a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockWrites {
+    /// If the last changes are not copied within this time, writes are allowed again and the run stops.
+    pub at_most: Duration,
+    /// True to leave the source blocked after success.
+    pub stays: bool,
+    /// How long the source stays blocked after an alias was switched; `None` to choose by the server.
+    pub drain: Option<Duration>,
+}

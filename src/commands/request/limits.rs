@@ -1,0 +1,63 @@
+//! The settings that may change between the runs of a job.
+
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::session::{RESUME_WITHIN, Session};
+use crate::job::Tuning;
+use crate::retry::Policy;
+
+/// How fast and how patiently a job works. A resume uses the recorded limits.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Limits {
+    /// Batches, workers, rate and memory.
+    pub tuning: Tuning,
+    /// The size of the files in a folder archive, in bytes; `None` is the default size.
+    pub part_size: Option<u64>,
+    /// How long to retry without progress; `None` means forever.
+    pub retry_for: Option<Duration>,
+    /// An unfinished backup or run that is older than this starts over.
+    pub resume_within: Duration,
+    /// True to continue while nodes are down. The result is then incomplete.
+    pub allow_degraded: bool,
+    /// True to stop at the first collection that fails.
+    pub fail_fast: bool,
+    /// How many collections are backed up at the same time.
+    pub(crate) parallel_collections: NonZeroU32,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Limits {
+            tuning: Tuning::default(),
+            part_size: None,
+            retry_for: Policy::default().patience,
+            resume_within: RESUME_WITHIN,
+            allow_degraded: false,
+            fail_fast: false,
+            parallel_collections: NonZeroU32::MIN,
+        }
+    }
+}
+
+impl Limits {
+    /// The session with these limits.
+    pub(crate) fn applied_to(&self, session: &Session) -> Session {
+        Session {
+            tuning: Tuning {
+                part_bytes: self.part_size,
+                ..self.tuning.clone()
+            },
+            policy: Policy {
+                patience: self.retry_for,
+                ..session.policy.clone()
+            },
+            resume_within: self.resume_within,
+            ..session.clone()
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! What a command was asked for. Every job and every run stores it as `request.json` before its first effect, so that a
+//! resume needs nothing but an id.
+//!
+//! The file holds absolute paths and no secrets. The ids of `--ids` are in a file of their own, because there may be
+//! millions. A member that is added later needs a default, so that older files can be read.
+
+mod backup;
+mod clear;
+mod copy;
+mod limits;
+mod restore;
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::commands::lookup;
+use crate::commands::subset::Subset;
+use crate::error::{Error, Kind, Result};
+use crate::job::JobKind;
+use crate::model::{CollectionName, IdSet};
+pub use backup::{BackupOptions, BlockedUntil, Labels};
+pub use clear::{ClearInactive, ClearMethod, ClearOptions};
+pub use copy::{BlockWrites, CopyOptions};
+pub use limits::Limits;
+pub use restore::{RestoreOptions, Retry};
+
+const VERSION: u32 = 1;
+/// The name of the file in the folder of a job or a run.
+pub(super) const FILE: &str = "request.json";
+const IDS: &str = "ids";
+
+/// The verb, with the options for each of its collections.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Work {
+    /// One job for each collection.
+    Backup(Vec<BackupOptions>),
+    /// One job for all archives.
+    Restore(Vec<RestoreOptions>),
+    /// One job for all collections.
+    Copy(Vec<CopyOptions>),
+    /// One job for each collection.
+    Clear(Vec<ClearOptions>),
+}
+
+/// A backup, a restore, a copy or a clear of one or more collections, with its limits.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Request {
+    version: u32,
+    pub(crate) work: Work,
+    pub(crate) limits: Limits,
+    /// How the collections were named. A pattern may match others when the same command runs again.
+    pub(crate) selector: Option<String>,
+    /// True if the user has confirmed every deletion in advance.
+    pub(crate) is_forced: bool,
+    /// What was asked for and cannot be done. Every run of the request ends with these errors.
+    pub(crate) left_out: Vec<LeftOut>,
+    /// What the calling program needs for a resume, such as its hooks.
+    pub(crate) caller: Value,
+    has_ids: bool,
+}
+
+/// A part of a request that failed before the job started.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct LeftOut {
+    pub subject: String,
+    kind: Kind,
+    message: String,
+    kept: Option<String>,
+    hint: Option<String>,
+    cause: Option<String>,
+}
+
+impl LeftOut {
+    pub fn of(subject: &str, error: &Error) -> Self {
+        LeftOut {
+            subject: subject.to_owned(),
+            kind: error.kind(),
+            message: error.message().to_owned(),
+            kept: error.kept().map(str::to_owned),
+            hint: error.hint().map(str::to_owned),
+            cause: std::error::Error::source(error).map(ToString::to_string),
+        }
+    }
+
+    pub fn error(&self) -> Error {
+        let error = Error::new(self.kind, &self.message);
+        let error = self.kept.iter().fold(error, Error::with_kept);
+        let error = self.cause.iter().cloned().fold(error, Error::with_cause);
+        self.hint.iter().fold(error, Error::with_hint)
+    }
+}
+
+/// What a job does to a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    /// It adds something, or blocks writes for a while.
+    Write,
+    /// It may delete or overwrite something.
+    Destroy,
+}
+
+/// What a request needs to be allowed. The caller checks it at every start.
+pub(crate) struct Needs {
+    pub main: Access,
+    /// For a copy.
+    pub source: Option<Access>,
+    /// The collections whose data is deleted or overwritten.
+    pub destroyed: Vec<String>,
+}
+
+impl Work {
+    pub fn kind(&self) -> JobKind {
+        match self {
+            Work::Backup(_) => JobKind::Backup,
+            Work::Restore(_) => JobKind::Restore,
+            Work::Copy(_) => JobKind::Copy,
+            Work::Clear(_) => JobKind::Clear,
+        }
+    }
+
+    /// The collections that get a job each; empty if one job does all the work.
+    pub fn members(&self) -> Vec<&CollectionName> {
+        match self {
+            Work::Backup(all) => all.iter().map(|it| &it.collection).collect(),
+            Work::Clear(all) => all.iter().map(|it| &it.collection).collect(),
+            Work::Restore(_) | Work::Copy(_) => Vec::new(),
+        }
+    }
+
+    pub fn needs(&self) -> Needs {
+        let either = |is_higher: bool, higher, lower| if is_higher { higher } else { lower };
+        let mut needs = Needs {
+            main: Access::Destroy,
+            source: None,
+            destroyed: Vec::new(),
+        };
+        match self {
+            Work::Backup(all) => {
+                let blocks = all.iter().any(|it| it.block_writes.is_some());
+                needs.main = either(blocks, Access::Write, Access::Read);
+            }
+            Work::Restore(all) => {
+                let merges =
+                    |it: &&RestoreOptions| it.retry.as_ref().map_or(it.merge, |it| it.is_merge);
+                let name = |it: &RestoreOptions| {
+                    let archived = it
+                        .opened
+                        .as_ref()
+                        .map(|archive| &archive.header().collection);
+                    it.name.as_ref().or(archived).map(ToString::to_string)
+                };
+                needs.destroyed = all.iter().filter(merges).filter_map(name).collect();
+                needs.main = either(
+                    all.iter().any(|it| merges(&it)),
+                    Access::Destroy,
+                    Access::Write,
+                );
+            }
+            Work::Copy(all) => {
+                let merged = all.iter().filter(|it| it.merge);
+                needs.destroyed = merged.map(|it| it.name.to_string()).collect();
+                let replaces = all.iter().any(|it| it.merge || it.switch_alias.is_some());
+                needs.main = either(replaces, Access::Destroy, Access::Write);
+                let blocks = all.iter().any(|it| it.block_writes.is_some());
+                needs.source = Some(either(blocks, Access::Destroy, Access::Read));
+            }
+            Work::Clear(all) => {
+                needs.destroyed = all.iter().map(|it| it.collection.to_string()).collect();
+            }
+        }
+        needs
+    }
+
+    fn subsets(&mut self) -> Vec<&mut Subset> {
+        match self {
+            Work::Backup(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
+            Work::Restore(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
+            Work::Copy(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
+            Work::Clear(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
+        }
+    }
+
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        match self {
+            Work::Backup(all) => all.iter_mut().map(|it| &mut it.destination).collect(),
+            Work::Restore(all) => all.iter_mut().map(|it| &mut it.archive).collect(),
+            Work::Copy(_) => Vec::new(),
+            Work::Clear(all) => all.iter_mut().flat_map(|it| &mut it.backup_to).collect(),
+        }
+    }
+}
+
+impl Request {
+    pub(crate) fn new(work: Work, limits: Limits) -> Self {
+        Request {
+            version: VERSION,
+            work,
+            limits,
+            selector: None,
+            is_forced: false,
+            left_out: Vec::new(),
+            caller: Value::Null,
+            has_ids: false,
+        }
+    }
+
+    /// Writes this request with `work` in the place of its own. `save` writes a file durably.
+    pub(super) fn save(
+        &self,
+        mut work: Work,
+        save: impl Fn(&str, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        for path in work.paths() {
+            *path = lookup::absolute(path)?.into();
+        }
+        let ids = work.subsets().iter().find_map(|subset| subset.ids.clone());
+        if let Some(ids) = &ids {
+            save(IDS, &ids.to_bytes())?;
+        }
+        let request = Request {
+            selector: self.selector.clone(),
+            is_forced: self.is_forced,
+            left_out: self.left_out.clone(),
+            caller: self.caller.clone(),
+            has_ids: ids.is_some(),
+            ..Request::new(work, self.limits.clone())
+        };
+        let text = serde_json::to_vec_pretty(&request).map_err(|cause| {
+            Error::new(Kind::Failed, "cannot record the request").with_cause(cause)
+        })?;
+        save(FILE, &text)
+    }
+
+    /// Reads the request in `folder`; `None` if it has none. `read` reads one of its files.
+    pub(super) fn load(
+        folder: &Path,
+        read: impl Fn(&str) -> Result<Option<Vec<u8>>>,
+    ) -> Result<Option<Self>> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            version: u32,
+        }
+        let Some(text) = read(FILE)? else {
+            return Ok(None);
+        };
+        let damaged = |name: &str| {
+            let message = format!("`{}` is damaged", folder.join(name).display());
+            Error::new(Kind::JournalDamaged, message)
+                .with_hint("run the first command again with --resume")
+        };
+        let unreadable = |cause| damaged(FILE).with_cause(cause);
+        let Versioned { version } = serde_json::from_slice(&text).map_err(unreadable)?;
+        if version != VERSION {
+            let message =
+                format!("the request has version {version}; this program reads {VERSION}");
+            return Err(Error::new(Kind::Incompatible, message)
+                .with_hint("use the release of elysiactl that ran the job last"));
+        }
+        let mut request: Request = serde_json::from_slice(&text).map_err(unreadable)?;
+        if request.has_ids {
+            let ids = read(IDS)?.as_deref().and_then(IdSet::from_bytes);
+            let ids = ids.ok_or_else(|| damaged(IDS))?;
+            for subset in request.work.subsets() {
+                subset.ids = Some(ids.clone());
+            }
+        }
+        Ok(Some(request))
+    }
+}

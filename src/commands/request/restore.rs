@@ -1,0 +1,122 @@
+//! The options of a restore.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::archive::{Archive, Reading};
+use crate::commands::subset::Subset;
+use crate::commands::target::Reshape;
+use crate::job::{ConflictPolicy, JobId};
+use crate::model::{CollectionName, Key};
+
+/// The restore of one archive.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// The archive.
+    pub archive: PathBuf,
+    /// The new name of the collection; `None` to keep the archived one.
+    pub name: Option<CollectionName>,
+    /// True to create the collection without objects.
+    pub skip_data: bool,
+    /// True to compare the restored collection with the archive.
+    pub verify: bool,
+    /// True to leave vectors out.
+    pub skip_vectors: bool,
+    /// Leave cross-references out, and the properties that hold them.
+    pub skip_references: bool,
+    /// True to let the server compute missing vectors.
+    pub revectorize: bool,
+    /// The selected tenants, as names or patterns; empty means all.
+    pub tenants: Vec<String>,
+    /// The selected objects and properties.
+    pub subset: Subset,
+    /// True to write to an existing collection.
+    pub merge: bool,
+    /// What happens to existing objects that differ.
+    pub on_conflict: ConflictPolicy,
+    /// True to continue if the server creates the definition with differences or does not support some settings.
+    pub force_schema: bool,
+    /// The user's changes to the definition.
+    pub reshape: Reshape,
+    /// How to read a file that another program wrote.
+    #[serde(with = "whole_reading")]
+    pub reading: Reading,
+    /// Send only these rejected objects of an earlier job.
+    #[serde(skip)]
+    pub(crate) retry: Option<Retry>,
+    /// The archive, if the caller has opened it with `reading`. Opening reads all of a file of another program.
+    #[serde(skip)]
+    pub(crate) opened: Option<Archive>,
+}
+
+impl RestoreOptions {
+    /// Everything in the archive, into a new collection with the archived name.
+    pub fn new(archive: impl Into<PathBuf>) -> Self {
+        RestoreOptions {
+            archive: archive.into(),
+            name: None,
+            skip_data: false,
+            verify: false,
+            skip_vectors: false,
+            skip_references: false,
+            revectorize: false,
+            tenants: Vec::new(),
+            subset: Subset::default(),
+            merge: false,
+            on_conflict: ConflictPolicy::Overwrite,
+            force_schema: false,
+            reshape: Reshape::default(),
+            reading: Reading::default(),
+            retry: None,
+            opened: None,
+        }
+    }
+}
+
+/// The rejected objects of an earlier job that are sent again, for one of its archives.
+#[derive(Clone, Debug)]
+pub struct Retry {
+    /// The earlier job.
+    pub(in crate::commands) job: JobId,
+    /// True if that job wrote to an existing collection.
+    pub(in crate::commands) is_merge: bool,
+    /// The rejected objects.
+    pub(in crate::commands) objects: BTreeSet<Key>,
+    /// Existing objects that were updated at or after this time are kept, in Unix milliseconds by the server's clock.
+    pub(in crate::commands) since: i64,
+}
+
+/// Stores a [`Reading`] with the members that the identity of a job leaves out.
+mod whole_reading {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use crate::archive::Reading;
+    use crate::model::{CollectionName, Definition};
+
+    #[derive(Serialize, Deserialize)]
+    struct Whole {
+        settings: Reading,
+        definitions: Vec<Definition>,
+        collections: Vec<CollectionName>,
+    }
+
+    pub fn serialize<S: Serializer>(reading: &Reading, to: S) -> Result<S::Ok, S::Error> {
+        let whole = Whole {
+            settings: reading.clone(),
+            definitions: reading.definitions.clone(),
+            collections: reading.collections.clone(),
+        };
+        whole.serialize(to)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Reading, D::Error> {
+        Whole::deserialize(from).map(|whole| Reading {
+            definitions: whole.definitions,
+            collections: whole.collections,
+            ..whole.settings
+        })
+    }
+}

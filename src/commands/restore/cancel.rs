@@ -1,0 +1,43 @@
+//! Cancels an unfinished restore.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::commands::backups::reading;
+use crate::commands::identity::check_address;
+use crate::commands::server::Server;
+use crate::commands::session::Session;
+use crate::commands::session::cancel::{forget, remove};
+use crate::commands::target::cancel_targets;
+use crate::error::Result;
+use crate::journal::JobFolder;
+use crate::model::CollectionName;
+use crate::weaviate::Role;
+
+/// The collections are kept, unless `remove_target` is set and the job created them. `archives` are those of the job.
+pub(in crate::commands) async fn cancel(
+    session: &Session,
+    server: &Server,
+    folder: JobFolder,
+    archives: &[PathBuf],
+    remove_target: bool,
+) -> Result<()> {
+    let state = &folder.state()?;
+    if !folder.obligations()?.is_empty() {
+        let client = server.client(Role::Target)?;
+        check_address(session, state, &client)?;
+        let kept =
+            |name: &CollectionName| format!("the partly restored collection `{name}` is kept");
+        cancel_targets(session, &client, (&folder, state), (remove_target, kept)).await?;
+    }
+    forget(Arc::new(folder), state, |folder| {
+        remove(session, folder, state)
+    })?;
+    if let Err(error) = reading::forget(&state.spec.identity, archives.iter().map(PathBuf::as_path))
+    {
+        session.warn(&format!(
+            "`backups prune` will keep the archives of this job for another week: {error}"
+        ));
+    }
+    Ok(())
+}

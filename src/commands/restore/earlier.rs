@@ -1,0 +1,69 @@
+//! Decides whether the target is still the collection of an unfinished restore.
+
+use std::collections::BTreeSet;
+
+use crate::commands::diff;
+use crate::commands::diff::RestoredPart;
+use crate::commands::driver::{Earlier, Fate};
+use crate::commands::restore::Looked;
+use crate::commands::session::Session;
+use crate::commands::target::has_only_active_tenants;
+use crate::error::Result;
+use crate::job::{Job, Tally};
+use crate::model::Definition;
+
+pub(super) async fn recognise(
+    session: &Session,
+    looked: &Looked,
+    earlier: &Earlier,
+) -> Result<Fate> {
+    let request = &looked.request;
+    let tally = |job: &Job| match request.merge {
+        // The earlier job has written to the collection, so it must be recognised.
+        true if request.retry.is_some() => Tally {
+            batches: 1,
+            ..job.tally
+        },
+        // A merge is planned again as a whole; what was created is known by what this collection holds.
+        true => job.tally,
+        false => job.tally_of(looked.member),
+    };
+    let holds_nothing_of_others =
+        async |found: &Definition| holds_nothing_of_others(session, looked, found).await;
+    let existing = looked.existing(session);
+    existing
+        .recognise(earlier, tally, holds_nothing_of_others)
+        .await
+}
+
+/// True if the archive holds every object of the collection, so that writing them again changes nothing. That is the
+/// case if a run was killed during its first batches.
+async fn holds_nothing_of_others(
+    session: &Session,
+    looked: &Looked,
+    found: &Definition,
+) -> Result<bool> {
+    let (client, name) = (&looked.client, &looked.name);
+    let policy = session.context().policy;
+    let look = || has_only_active_tenants(client, name, found);
+    if !policy.run("list tenants", look).await? {
+        return Ok(false);
+    }
+    // Nothing was committed, so no references were written: they follow when all objects are there.
+    let mut selection = looked.selection.clone();
+    let references = looked.fitted.definition.references()?.into_iter();
+    let references = references.map(|property| property.name);
+    selection.left_out_properties.extend(references);
+    let part = RestoredPart {
+        archive: looked.archive.clone(),
+        selection,
+        definition: looked.fitted.definition.clone(),
+        connection: &looked.server.connection,
+        renames: looked.renames.clone(),
+        name,
+        rejected: BTreeSet::new(),
+        merged: false,
+        keeps: false,
+    };
+    diff::is_part_of(session, part).await
+}

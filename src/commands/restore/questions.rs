@@ -1,0 +1,129 @@
+//! What the user must confirm before a restore: a merge into a collection with data, vectors that the server would
+//! compute, and objects without `properties`.
+
+use crate::commands::driver::Earlier;
+use crate::commands::question::{Question, Risk};
+use crate::commands::restore::plan::plan;
+use crate::commands::restore::{Looked, RestoreOperation};
+use crate::commands::session::Session;
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::weaviate::Collection;
+
+/// One question for each collection in which a merge may overwrite data.
+pub(in crate::commands) async fn merge_questions(
+    session: &Session,
+    group: &[Looked],
+    earlier: Option<&Earlier>,
+) -> Result<Vec<Question>> {
+    let mut questions = Vec::new();
+    for looked in group.iter().filter(|looked| looked.request.merge) {
+        let existing = looked.existing(session);
+        if !existing.is_confirmed(earlier).await? && existing.has_data().await? {
+            questions.push(Risk::DataLoss(looked.name.clone()).of(plan(looked)));
+        }
+    }
+    Ok(questions)
+}
+
+/// One question for each collection whose server would compute vectors, because that costs money.
+pub(in crate::commands) async fn cost_questions(
+    session: &Session,
+    group: &[Looked],
+    earlier: Option<&Earlier>,
+) -> Result<Vec<Question>> {
+    let mut questions = Vec::new();
+    for looked in group {
+        if let Some(cost) = cost(session, looked, earlier).await? {
+            let mut plan = plan(looked);
+            plan.field("vectors to be computed", &cost);
+            questions.push(Risk::Cost(cost).of(plan));
+        }
+    }
+    Ok(questions)
+}
+
+/// Refuses objects without vectors in a collection with a vectorizer, unless the user has confirmed the cost.
+pub(super) async fn check_cost(
+    session: &Session,
+    looked: &Looked,
+    earlier: Option<&Earlier>,
+) -> Result<()> {
+    let Some(cost) = cost(session, looked, earlier).await? else {
+        return Ok(());
+    };
+    Err(Error::new(Kind::Declined, format!("not confirmed: {cost}"))
+        .with_kept("nothing was changed")
+        .with_hint("pass --revectorize to let the server compute them, or replace the vectorizer with --schema-patch"))
+}
+
+/// The vectors that the server would compute, unless the user has confirmed that.
+async fn cost(
+    session: &Session,
+    looked: &Looked,
+    earlier: Option<&Earlier>,
+) -> Result<Option<String>> {
+    let request = &looked.request;
+    let there = match &looked.there {
+        Collection::Found(there) if request.merge => Some(there),
+        _ => None,
+    };
+    // The server uses the modules of the target collection, whatever the archive says.
+    let modules = there.unwrap_or(&looked.fitted.definition).vectorizers()?;
+    let is_confirmed = request.revectorize || earlier.is_some_and(Earlier::continues);
+    if modules.is_empty() || is_confirmed || !request.moves_objects(&looked.archive) {
+        return Ok(None);
+    }
+    let precheck = looked.precheck(session);
+    let contents = precheck.contents(there).await?;
+    let mut each = Vec::new();
+    for (vector, module) in modules {
+        let missing = contents
+            .count
+            .saturating_sub(contents.lengths.with_vector(&vector));
+        if missing > 0 {
+            let objects = counted(missing, "object");
+            each.push(format!("`{module}` would compute the vectors of {objects}"));
+        }
+    }
+    Ok((!each.is_empty()).then(|| each.join(", ")))
+}
+
+/// The objects without `properties`, unless the user has said what their members are.
+fn flat_objects(looked: &Looked) -> Option<String> {
+    let (request, count) = (&looked.request, looked.archive.foreign()?.flat);
+    let is_open = count > 0 && !request.reading.flat && request.moves_objects(&looked.archive);
+    is_open.then(|| format!("{} without `properties`", counted(count, "object")))
+}
+
+/// Objects without `properties` may be anything; the user confirms what they are taken for.
+pub(super) fn check_flat(looked: &Looked) -> Result<()> {
+    let Some(objects) = flat_objects(looked) else {
+        return Ok(());
+    };
+    Err(Error::new(Kind::Incompatible, objects)
+        .with_kept("nothing was written")
+        .with_hint("pass --flat if their other members are their properties"))
+}
+
+impl RestoreOperation<'_> {
+    /// One question for each file with objects without `properties`.
+    pub async fn flat_questions(&self) -> Result<Vec<Question>> {
+        let mut files = self
+            .group
+            .parts
+            .iter()
+            .filter_map(|part| part.archive.foreign());
+        if files.all(|file| file.flat == 0) {
+            return Ok(Vec::new());
+        }
+        let question = |looked: &Looked| {
+            let text = format!(
+                "{}: their other members are restored as properties",
+                flat_objects(looked)?
+            );
+            Some(Risk::FlatObjects(text).of(plan(looked)))
+        };
+        Ok(self.look().await?.iter().filter_map(question).collect())
+    }
+}

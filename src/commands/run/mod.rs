@@ -1,0 +1,220 @@
+//! Carries out a request: one job, or a run with one job for each of several collections.
+
+mod open;
+mod outcomes;
+mod retention;
+mod state;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+
+use super::backup::{self, Follow};
+use super::driver::Driver;
+use super::question::Confirm;
+use super::request::{BackupOptions, Request, Work};
+use super::server::{Server, Servers};
+use super::session::{Outcome, Session};
+use super::{clear, copy, restore};
+use crate::error::{Error, Kind, Result};
+use crate::event::Reporter;
+use crate::retry::Policy;
+use open::Run;
+pub use outcomes::Outcomes;
+pub(crate) use outcomes::{combined_exit_code, is_resumable};
+pub(crate) use state::{RunState, RunStatus, is_verdict};
+
+/// Gives each of the jobs that run at the same time a reporter, by the number of its slot.
+pub(crate) type SlotReporters = Arc<dyn Fn(usize) -> Arc<dyn Reporter> + Send + Sync>;
+
+/// What a request needs from the program that asks for it.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    pub session: Session,
+    pub servers: Servers,
+    pub confirm: Arc<dyn Confirm>,
+    pub slots: Option<SlotReporters>,
+}
+
+/// How the user has named the work.
+#[derive(Clone, Copy)]
+pub(crate) enum Named<'a> {
+    /// By a command with all its options.
+    ByOptions,
+    /// By the id of a job that belongs to no run.
+    ByJob,
+    /// By the id of a run or of one of its jobs.
+    ByRun(&'a RunState),
+}
+
+impl Caller {
+    /// Does all that the request asks for. One collection that fails does not stop the others.
+    pub fn carry_out<'a>(
+        &'a self,
+        request: &'a Request,
+        named: Named<'a>,
+    ) -> BoxFuture<'a, Outcomes> {
+        Box::pin(async move {
+            let session = request.limits.applied_to(&self.session);
+            let driver = Driver {
+                confirm: Some(&*self.confirm),
+                is_by_id: !matches!(named, Named::ByOptions),
+                ..Driver::new(&session, request)
+            };
+            let mut outcomes = Outcomes::default();
+            for left_out in &request.left_out {
+                outcomes.add(&*session.reporter, &left_out.subject, Err(left_out.error()));
+            }
+            if let Err(error) = self.run_jobs(&driver, named, &mut outcomes).await {
+                let subject = request.work.kind().to_string();
+                outcomes.add(&*session.reporter, &subject, Err(error));
+            }
+            outcomes
+        })
+    }
+
+    async fn run_jobs(
+        &self,
+        driver: &Driver<'_>,
+        named: Named<'_>,
+        outcomes: &mut Outcomes,
+    ) -> Result<()> {
+        let (session, request) = (driver.session, driver.request);
+        let limited = |server: &Server| {
+            let mut server = server.clone();
+            server.connection.allow_degraded |= request.limits.allow_degraded;
+            server
+        };
+        let server = &limited(&self.servers.main);
+        let outcome = match &request.work {
+            Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
+            Work::Restore(all) => restore::restore(driver, server, all).await?,
+            Work::Copy(all) => {
+                copy::copy(driver, &limited(self.servers.source()?), server, all).await?
+            }
+            Work::Backup(_) | Work::Clear(_) => {
+                return self.run_members(driver, server, named, outcomes).await;
+            }
+        };
+        outcomes.add(
+            &*session.reporter,
+            &request.work.kind().to_string(),
+            Ok(outcome),
+        );
+        Ok(())
+    }
+
+    /// Runs one job for each collection, some at the same time.
+    async fn run_members(
+        &self,
+        driver: &Driver<'_>,
+        server: &Server,
+        named: Named<'_>,
+        outcomes: &mut Outcomes,
+    ) -> Result<()> {
+        let (session, request) = (driver.session, driver.request);
+        let names = request.work.members();
+        check(request)?;
+        let run = match named {
+            Named::ByRun(run) => Some(Run::open(driver, server, Some(run))?),
+            _ if names.len() > 1 && !session.is_dry_run => Some(Run::open(driver, server, None)?),
+            _ => None,
+        };
+        let mut waiting: VecDeque<usize> = match &run {
+            Some(run) => run.schedule(driver, outcomes)?.into(),
+            None => (0..names.len()).collect(),
+        };
+        let slots = waiting
+            .len()
+            .min(request.limits.parallel_collections.get() as usize);
+        let id = run.as_ref().map(|run| &run.state.id);
+        let start = |slot: usize, number: usize| async move {
+            let session = &self.session_of(session, slot, slots);
+            let driver = Driver {
+                session,
+                run: id,
+                ..driver.clone()
+            };
+            (slot, number, run_member(&driver, server, number).await)
+        };
+        let first = waiting.drain(..slots).enumerate();
+        let mut running: FuturesUnordered<_> =
+            first.map(|(slot, number)| start(slot, number)).collect();
+        while let Some((slot, number, outcome)) = running.next().await {
+            outcomes.add(&*session.reporter, names[number].as_str(), outcome);
+            if outcomes.is_interrupted() || request.limits.fail_fast && outcomes.exit_code() != 0 {
+                waiting.clear();
+            }
+            running.extend(waiting.pop_front().map(|number| start(slot, number)));
+        }
+        drop(running);
+        let marked = run
+            .as_ref()
+            .map_or(Ok(()), |run| retention::mark_repeats(session, &run.state));
+        match (marked, &request.work) {
+            (Err(error), _) => outcomes.add(&*session.reporter, "--keep-last", Err(error)),
+            (Ok(()), Work::Backup(all)) if !outcomes.is_interrupted() => {
+                retention::keep_last(session, all, outcomes).await;
+            }
+            _ => {}
+        }
+        run.map_or(Ok(()), |run| run.close(outcomes))
+    }
+
+    /// The session of one of the jobs that run at the same time. They share the limits of rate and memory.
+    fn session_of(&self, session: &Session, slot: usize, slots: usize) -> Session {
+        Session {
+            reporter: self
+                .slots
+                .as_ref()
+                .map_or(session.reporter.clone(), |reporter| reporter(slot)),
+            // The progress of one job must not make another one retry for ever.
+            policy: Policy {
+                progress: Default::default(),
+                ..session.policy.clone()
+            },
+            tuning: session.tuning.shared_by(slots),
+            ..session.clone()
+        }
+    }
+}
+
+/// Refuses a request without collections, and one that would delete archives for one that is not verified.
+fn check(request: &Request) -> Result<()> {
+    let message = match &request.work {
+        work if work.members().is_empty() => "no collection was named",
+        Work::Backup(all) if all.iter().any(|it| it.keep_last.is_some() && !it.verify) => {
+            "--keep-last needs --verify"
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::new(Kind::Usage, message))
+}
+
+async fn run_member(driver: &Driver<'_>, server: &Server, number: usize) -> Result<Outcome> {
+    driver.session.stop.check()?;
+    let work = &driver.request.work;
+    match work {
+        Work::Backup(all) => {
+            let group = work.members().into_iter().filter(|_| all.len() > 1);
+            let options = BackupOptions {
+                group: group.cloned().collect(),
+                ..all[number].clone()
+            };
+            let is_whole_request = driver.is_by_id && driver.run.is_none();
+            let follow = if is_whole_request {
+                Follow::Never
+            } else {
+                Follow::IfOld
+            };
+            let storage = options.storage(driver.session)?;
+            backup::back_up(driver, server, &options, storage, follow).await
+        }
+        Work::Clear(all) => clear::clear(driver, server, &all[number], None).await,
+        Work::Restore(_) | Work::Copy(_) => {
+            Err(Error::new(Kind::Failed, "the work is a single job"))
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! Continues the earlier run of a command or starts a new one, and decides which collections are left to do.
+//!
+//! A run lasts at most `--resume-within`. Within it, a restart skips what is done and recent, and retention counts one
+//! archive of each collection. So a restart loop neither repeats work nor pushes earlier nights out.
+
+use std::path::Path;
+
+use jiff::Timestamp;
+
+use crate::commands::backup::{self, is_recent};
+use crate::commands::driver::Driver;
+use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
+use crate::commands::run::outcomes::{Outcomes, is_resumable};
+use crate::commands::run::state::{RunState, is_verdict};
+use crate::commands::server::Server;
+use crate::commands::session::notes::{RUN, age};
+use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
+use crate::commands::verify::stage;
+use crate::commands::{clear, lookup};
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::JobKind;
+use crate::journal::{RunFolder, State};
+use crate::weaviate::Role;
+
+/// A run that this process works on.
+pub(super) struct Run<'a> {
+    session: &'a Session,
+    folder: RunFolder,
+    pub state: RunState,
+}
+
+impl<'a> Run<'a> {
+    /// `named` is the run that the user resumes by its id.
+    pub fn open(driver: &Driver<'a>, server: &Server, named: Option<&RunState>) -> Result<Self> {
+        let (session, request) = (driver.session, driver.request);
+        let address = server.client(Role::Source)?.address().to_owned();
+        let key = key(request, &address)?;
+        let earlier = match named {
+            Some(run) => Some(check_address(session, run, &address)?.clone()),
+            None => RunState::all(&session.state)?
+                .into_iter()
+                .rfind(|run| run.key == key),
+        };
+        let (mut continued, mut replaced) = (None, None);
+        if let Some(run) = earlier.filter(|run| run.exit_code != Some(0)) {
+            // A collection that was cleared is not cleared again for the same request.
+            let never_expires = named.is_some() && run.kind == JobKind::Clear;
+            let is_current = never_expires || age(run.started) <= session.resume_within;
+            let is_wanted = named.is_some() || driver.unfinished == Unfinished::Resume;
+            match session.state.open_run(&run.id) {
+                Ok(folder) if is_wanted && is_current => continued = Some((folder, run.started)),
+                Ok(folder) => replaced = Some((folder, run)),
+                // A run that has hung since an earlier night must not stop this one.
+                Err(error)
+                    if error.kind() == Kind::Locked && !is_recent(session, age(run.started)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let (folder, started) = match continued {
+            Some(continued) => continued,
+            None => (session.state.create_run()?, Timestamp::now()),
+        };
+        let state = RunState {
+            id: folder.id.clone(),
+            kind: request.work.kind(),
+            started,
+            key,
+            collections: request
+                .work
+                .members()
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            address,
+            reached: session.reached.clone(),
+            exit_code: None,
+        };
+        request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))?;
+        state.write(&folder)?;
+        let run = Run {
+            session,
+            folder,
+            state,
+        };
+        if let Some((folder, earlier)) = replaced {
+            run.adopt_jobs_of(&earlier)?;
+            folder.remove()?;
+        }
+        Ok(run)
+    }
+
+    /// The commands that were printed for these jobs lead to this run from now on.
+    fn adopt_jobs_of(&self, earlier: &RunState) -> Result<()> {
+        let jobs = self.session.state.jobs()?;
+        for job in earlier.members(&jobs).filter(|job| !job.is_done) {
+            // A job that another process works on is refused when its turn comes.
+            if let Ok(folder) = self.session.state.open_job(&job.job) {
+                folder.update_state(|state| RUN.set(state, &self.state.id.to_string()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The numbers of the collections to do: interrupted ones first, those that are done again last. The others are
+    /// added to `outcomes`.
+    pub fn schedule(&self, driver: &Driver<'_>, outcomes: &mut Outcomes) -> Result<Vec<usize>> {
+        let (session, mut due) = (self.session, Vec::new());
+        let jobs = session.state.jobs()?;
+        for (number, name) in self.state.collections.iter().enumerate() {
+            let job = match self.state.job_for(&jobs, name) {
+                Some(job) if job.is_done => job,
+                job => {
+                    due.push((u8::from(job.is_none()), number));
+                    continue;
+                }
+            };
+            let still_holds = match &driver.request.work {
+                Work::Backup(all) => is_backed_up(session, &all[number], job)?,
+                Work::Clear(all) => is_cleared(driver, &all[number], job)?,
+                Work::Restore(_) | Work::Copy(_) => false,
+            };
+            let Some(exit_code) = job.exit_code.filter(|_| still_holds) else {
+                due.push((2, number));
+                continue;
+            };
+            let note = format!(
+                "`{name}` is skipped: job {} of this run has finished it",
+                job.job
+            );
+            session.reporter.event(&Event::Note(&note));
+            let outcome = Outcome {
+                exit_code,
+                tally: job.tally,
+                archive: job.archives.first().map(Into::into),
+                ..Outcome::default()
+            };
+            outcomes.add(&*session.reporter, name, Ok(outcome));
+        }
+        due.sort_unstable();
+        Ok(due.into_iter().map(|(_, number)| number).collect())
+    }
+
+    /// Records the result. The last error gets the command that continues the run, unless its job has added one.
+    pub fn close(mut self, outcomes: &mut Outcomes) -> Result<()> {
+        let (code, jobs) = (outcomes.exit_code(), self.session.state.jobs()?);
+        if !is_resumable(code) && self.state.members(&jobs).next().is_none() {
+            return self.folder.remove();
+        }
+        let has_job = |name: &str| {
+            self.state
+                .job_for(&jobs, name)
+                .is_some_and(|job| !job.is_done)
+        };
+        let lacks_hint = |(subject, error): &mut (String, Error)| {
+            is_resumable(code) && !(is_resumable(error.kind().exit_code()) && has_job(subject))
+        };
+        if let Some((subject, error)) = outcomes.error.take_if(lacks_hint) {
+            outcomes.error = Some((subject, with_resume_hint(error, &self.state.id)));
+        }
+        self.state.exit_code = Some(code);
+        self.state.write(&self.folder)
+    }
+}
+
+/// What is equal for every run of the same command, whichever collections its patterns match.
+fn key(request: &Request, address: &str) -> Result<String> {
+    let destination = match &request.work {
+        Work::Backup(all) => all.first().map(|it| lookup::absolute(&it.destination)),
+        _ => None,
+    };
+    let names = request.selector.is_none().then(|| request.work.members());
+    let parts = serde_json::json!([
+        request.work.kind(),
+        address,
+        destination.transpose()?,
+        request.selector,
+        names
+    ]);
+    Ok(blake3::hash(parts.to_string().as_bytes()).to_hex()[..32].to_owned())
+}
+
+/// The collections that have no job yet must be those of the run's server, too.
+fn check_address<'a>(session: &Session, run: &'a RunState, here: &str) -> Result<&'a RunState> {
+    let RunState { id, address, .. } = run;
+    if address == here || session.is_moved {
+        return Ok(run);
+    }
+    let message = format!(
+        "run {id} cannot continue: it belongs to {address}, and this run connects to {here}"
+    );
+    Err(Error::new(Kind::Mismatch, message)
+        .with_kept("nothing was changed by this run")
+        .with_hint(format!(
+            "pass --url {address}; pass --moved only if the same server now has the address {here}"
+        )))
+}
+
+/// True if a finished job has made the archive that is asked for, recently, and the archive is still there.
+fn is_backed_up(session: &Session, options: &BackupOptions, job: &State) -> Result<bool> {
+    let name = job
+        .archives
+        .first()
+        .and_then(|path| Path::new(path).file_name()?.to_str());
+    let exists = |name: &str| options.storage(session)?.exists(name);
+    Ok(job.exit_code == Some(0)
+        && job.spec.identity == backup::identity(options)?
+        && (!options.verify || stage::WANTED.is_in(job))
+        && is_recent(session, age(job.started_at()?))
+        // If the destination cannot be reached, the new backup reports it.
+        && name.is_some_and(|name| exists(name).unwrap_or(false)))
+}
+
+/// True if a finished job has done what is asked for. A typed command for a collection that exists again deletes it.
+fn is_cleared(driver: &Driver<'_>, options: &ClearOptions, job: &State) -> Result<bool> {
+    let methods = [ClearMethod::Auto, ClearMethod::Recreate, ClearMethod::ById];
+    let is_same = methods
+        .iter()
+        .any(|method| clear::identity(options, *method) == job.spec.identity);
+    let is_recent = is_recent(driver.session, age(job.started_at()?));
+    Ok(job.exit_code.is_some_and(is_verdict)
+        && (driver.is_by_id || is_same && is_recent && !options.delete_schema))
+}

@@ -1,0 +1,76 @@
+//! The combined result of a command over several collections or archives.
+
+use std::collections::BTreeSet;
+
+use crate::commands::backups::{PrunePlan, PrunedArchives};
+use crate::commands::session::Outcome;
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Reporter};
+
+/// How a request has ended. Only exit code 0 means that all of it is done.
+#[derive(Debug, Default)]
+#[must_use = "a request may have failed"]
+pub struct Outcomes {
+    finished: Vec<(String, Outcome)>,
+    failures: Vec<Kind>,
+    /// The last error, with its subject.
+    pub(crate) error: Option<(String, Error)>,
+    /// What `keep_last` has judged and deleted.
+    pub(crate) pruned: Vec<(PrunePlan, PrunedArchives)>,
+}
+
+impl Outcomes {
+    /// The exit code of the command line for this result.
+    pub fn exit_code(&self) -> u8 {
+        let finished = self.finished().map(|(_, outcome)| outcome.exit_code);
+        combined_exit_code(finished.chain(self.failures.iter().map(|kind| kind.exit_code())))
+    }
+
+    /// The jobs that have reached their end, each with its subject: the collection of a backup or a clear, or
+    /// the verb of a job that has several.
+    pub fn finished(&self) -> impl Iterator<Item = (&str, &Outcome)> {
+        self.finished
+            .iter()
+            .map(|(subject, outcome)| (subject.as_str(), outcome))
+    }
+
+    /// The last error. Earlier ones were reported as warnings.
+    pub fn error(&self) -> Option<&Error> {
+        self.error.as_ref().map(|(_, error)| error)
+    }
+
+    /// Adds an outcome. The last error becomes that of the command; an earlier one is reported as a warning.
+    pub(crate) fn add(&mut self, reporter: &dyn Reporter, subject: &str, outcome: Result<Outcome>) {
+        match outcome {
+            Ok(outcome) => self.finished.push((subject.to_owned(), outcome)),
+            Err(error) => {
+                self.failures.push(error.kind());
+                if let Some((failed, earlier)) = self.error.replace((subject.to_owned(), error)) {
+                    reporter.event(&Event::Warning(&format!("`{failed}` failed: {earlier}")));
+                }
+            }
+        }
+    }
+
+    /// True if the user has stopped the command.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.failures.contains(&Kind::Interrupted)
+    }
+}
+
+/// True for the exit codes after which a resume continues.
+pub(crate) fn is_resumable(code: u8) -> bool {
+    code == Kind::Interrupted.exit_code() || code == Kind::Exhausted.exit_code()
+}
+
+/// 4 or 5 if any part can be resumed; 4 comes first, because the user stopped the run. Otherwise the only code other than
+/// 0, or 1 if there are several different ones.
+pub(crate) fn combined_exit_code(codes: impl Iterator<Item = u8>) -> u8 {
+    let bad: BTreeSet<u8> = codes.filter(|code| *code != 0).collect();
+    match (bad.iter().find(|code| is_resumable(**code)), bad.first()) {
+        (Some(code), _) => *code,
+        (None, Some(code)) if bad.len() == 1 => *code,
+        (None, Some(_)) => Kind::Failed.exit_code(),
+        (None, None) => 0,
+    }
+}

@@ -1,0 +1,75 @@
+//! `--keep-last`: deletes older archives after a backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
+use std::path::Path;
+
+use jiff::Timestamp;
+
+use crate::catalog::{self, Policy};
+use crate::commands::backup::put_beside_archive;
+use crate::commands::backups::{PrunePlan, PruneRequest, PrunedArchives, Scope, plan_prune, prune};
+use crate::commands::request::BackupOptions;
+use crate::commands::run::outcomes::Outcomes;
+use crate::commands::run::state::RunState;
+use crate::commands::session::{Session, apart};
+use crate::error::Result;
+use crate::job::JobKind;
+
+/// Marks every complete archive of a run except the first one of its collection, so that retention counts the run once.
+pub(super) fn mark_repeats(session: &Session, run: &RunState) -> Result<()> {
+    let (jobs, mut counted) = (session.state.jobs()?, BTreeSet::new());
+    for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
+        if run.kind == JobKind::Backup && !counted.insert(job.collection()) {
+            put_beside_archive(job, catalog::REPEATED, run.id.as_str().as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
+/// Prunes the groups of the archives that were made without any problem.
+pub(super) async fn keep_last(session: &Session, all: &[BackupOptions], outcomes: &mut Outcomes) {
+    let mut by_rule: BTreeMap<(&Path, NonZeroU32), Vec<String>> = BTreeMap::new();
+    for (name, outcome) in outcomes
+        .finished()
+        .filter(|(_, outcome)| outcome.exit_code == 0)
+    {
+        let archive = outcome.archive.as_ref().and_then(|path| path.file_name());
+        if let Some(options) = all.iter().find(|it| it.collection.as_str() == name)
+            && let (Some(last), Some(archive)) = (options.keep_last, archive)
+        {
+            let archives = by_rule.entry((&options.destination, last)).or_default();
+            archives.push(archive.to_string_lossy().into_owned());
+        }
+    }
+    for ((from, last), groups_of) in by_rule {
+        let request = PruneRequest {
+            from: from.to_owned(),
+            scope: Scope::default(),
+            groups_of,
+            policy: Policy {
+                last: last.get(),
+                ..Policy::default()
+            },
+        };
+        match plan_and_prune(session.clone(), request).await {
+            Ok(pruned) => outcomes.pruned.push(pruned),
+            Err(error) => {
+                let error = error.within("cannot delete old archives");
+                outcomes.add(&*session.reporter, "--keep-last", Err(error));
+            }
+        }
+    }
+}
+
+async fn plan_and_prune(
+    session: Session,
+    request: PruneRequest,
+) -> Result<(PrunePlan, PrunedArchives)> {
+    apart(move || {
+        let plan = plan_prune(&session, &request, Timestamp::now())?;
+        let pruned = prune(&session, &request, &plan, Timestamp::now())?;
+        Ok((plan, pruned))
+    })
+    .await
+}

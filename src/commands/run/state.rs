@@ -1,0 +1,119 @@
+//! `run.json`: what is known about a run. Which of its collections are done follows from the jobs that name the run.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::commands::run::outcomes::is_resumable;
+use crate::commands::session::notes::RUN;
+use crate::error::{Error, Kind, Result};
+use crate::job::{JobId, JobKind, Verdict};
+use crate::journal::{Listed, Reached, RunFolder, State, StateDir};
+use crate::storage::small_file::rfc3339;
+
+const FILE: &str = "run.json";
+
+/// A command that starts one job for each of several collections.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RunState {
+    pub id: JobId,
+    pub kind: JobKind,
+    #[serde(with = "rfc3339")]
+    pub started: Timestamp,
+    /// The same for every run of the same command.
+    pub key: String,
+    pub collections: Vec<String>,
+    /// The address of the server.
+    pub address: String,
+    pub reached: Option<Reached>,
+    /// How the last process has ended; `None` while it works, and after a kill.
+    pub exit_code: Option<u8>,
+}
+
+impl RunState {
+    /// The run with this id; `None` if there is none, or if a crash has kept it from starting.
+    pub fn read(jobs: &StateDir, id: &JobId) -> Result<Option<Self>> {
+        let bytes = jobs.read_of_run(id, FILE)?;
+        let parsed = bytes.map(|bytes| serde_json::from_slice(&bytes));
+        parsed.transpose().map_err(|cause| {
+            let path = jobs.run_folder(id).join(FILE);
+            Error::new(
+                Kind::JournalDamaged,
+                format!("`{}` is damaged", path.display()),
+            )
+            .with_cause(cause)
+            .with_hint("run the first command again with --resume")
+        })
+    }
+
+    /// The run that a job belongs to, unless it was cancelled or pruned.
+    pub fn of_job(jobs: &StateDir, job: &State) -> Result<Option<Self>> {
+        match RUN.of(job)? {
+            Some(id) => RunState::read(jobs, &JobId::parse(&id)?),
+            None => Ok(None),
+        }
+    }
+
+    /// All runs, oldest first. A damaged one must not stop the next night, so it is left out.
+    pub fn all(jobs: &StateDir) -> Result<Vec<Self>> {
+        let ids = jobs.run_ids()?;
+        let mut all: Vec<Self> = ids
+            .iter()
+            .filter_map(|id| RunState::read(jobs, id).ok()?)
+            .collect();
+        all.sort_by_key(|run| run.started);
+        Ok(all)
+    }
+
+    pub(super) fn write(&self, folder: &RunFolder) -> Result<()> {
+        let text = serde_json::to_vec_pretty(self)
+            .map_err(|cause| Error::new(Kind::Failed, "cannot record the run").with_cause(cause))?;
+        folder.save(FILE, &text)
+    }
+
+    /// True if the job belongs to this run.
+    pub fn has(&self, job: &State) -> bool {
+        RUN.of(job)
+            .is_ok_and(|id| id.as_deref() == Some(self.id.as_str()))
+    }
+
+    /// The jobs of this run among `jobs`, in their order.
+    pub fn members<'a>(&'a self, jobs: &'a [Listed]) -> impl Iterator<Item = &'a State> {
+        let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());
+        states.filter(|job| self.has(job))
+    }
+
+    /// The job that is to do the work for a collection: the unfinished one, or else the last one.
+    pub fn job_for<'a>(&'a self, jobs: &'a [Listed], collection: &str) -> Option<&'a State> {
+        let is_for =
+            |job: &&State| job.spec.identity.kind == self.kind && job.collection() == collection;
+        self.members(jobs)
+            .filter(is_for)
+            .max_by_key(|job| !job.is_done)
+    }
+
+    /// The status of a run that no process works on, in one word.
+    pub fn status(&self, jobs: &[Listed]) -> RunStatus {
+        match self.exit_code {
+            _ if self.members(jobs).any(|job| !job.is_done) => RunStatus::Unfinished,
+            Some(code) if is_verdict(code) => RunStatus::Done,
+            Some(code) if !is_resumable(code) => RunStatus::Failed,
+            _ => RunStatus::Unfinished,
+        }
+    }
+}
+
+/// How far a run has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RunStatus {
+    Unfinished,
+    /// Every job has reached its end.
+    Done,
+    /// Some collections were refused.
+    Failed,
+}
+
+/// True for the exit code of a job that has reached its end.
+pub(crate) fn is_verdict(code: u8) -> bool {
+    let verdicts = [Verdict::Complete, Verdict::Incomplete, Verdict::Different];
+    verdicts.iter().any(|verdict| verdict.exit_code() == code)
+}

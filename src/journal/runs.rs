@@ -1,0 +1,85 @@
+//! The folder `runs/<id>/` of a command that starts one job for each of several collections.
+//!
+//! This module knows neither the files in the folder nor the jobs that belong to a run.
+
+use std::fs;
+use std::path::PathBuf;
+
+use super::lock::{self, Lock};
+use super::{StateDir, durable};
+use crate::error::{IoContext, Result};
+use crate::job::JobId;
+
+/// The folder of a run that this process has locked. Dropping it releases the lock.
+#[derive(Debug)]
+pub(crate) struct RunFolder {
+    pub id: JobId,
+    path: PathBuf,
+    _lock: Lock,
+}
+
+impl RunFolder {
+    /// Replaces a file. Durable on return.
+    pub fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
+        durable::write(&self.path.join(name), bytes)
+    }
+
+    /// Deletes the folder and its content.
+    pub fn remove(self) -> Result<()> {
+        // Renamed first, so that a crash does not leave an incomplete run.
+        let gone = self.path.with_file_name(format!(".removed-{}", self.id));
+        durable::rename(&self.path, &gone)?;
+        durable::delete_folder(&gone)
+    }
+}
+
+impl StateDir {
+    /// The path of a run's folder, whether it exists or not.
+    pub(crate) fn run_folder(&self, id: &JobId) -> PathBuf {
+        self.path().join("runs").join(id.as_str())
+    }
+
+    /// The ids of all runs, in no order.
+    pub(crate) fn run_ids(&self) -> Result<Vec<JobId>> {
+        let folder = self.path().join("runs");
+        let listing = || format!("cannot list `{}`", folder.display());
+        let entries = match fs::read_dir(&folder) {
+            Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.doing(listing)?,
+        };
+        let mut ids = Vec::new();
+        for entry in entries {
+            ids.extend(JobId::parse(
+                &entry.doing(listing)?.file_name().to_string_lossy(),
+            ));
+        }
+        Ok(ids)
+    }
+
+    /// Reads a file of a run without taking its lock; `None` if there is none.
+    pub(crate) fn read_of_run(&self, id: &JobId, name: &str) -> Result<Option<Vec<u8>>> {
+        durable::read(&self.run_folder(id).join(name))
+    }
+
+    /// True if a process is working on the run.
+    pub(crate) fn is_run_locked(&self, id: &JobId) -> Result<bool> {
+        lock::holder(&self.run_folder(id).join("lock")).map(|(is_held, _)| is_held)
+    }
+
+    /// Creates and locks an empty folder. No job has its id.
+    pub(crate) fn create_run(&self) -> Result<RunFolder> {
+        let id = self.free_id();
+        durable::create_folder(&self.run_folder(&id))?;
+        self.open_run(&id)
+    }
+
+    /// Locks an existing run.
+    pub(crate) fn open_run(&self, id: &JobId) -> Result<RunFolder> {
+        let path = self.run_folder(id);
+        Ok(RunFolder {
+            _lock: Lock::take(&path.join("lock"), &format!("run {id}"))?,
+            id: id.clone(),
+            path,
+        })
+    }
+}
