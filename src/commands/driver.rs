@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::question::{Confirm, Question, Risk};
+use crate::commands::released::first_release;
 use crate::commands::request::{Request, Work};
-use crate::commands::session::notes::{RESUMED, RUN};
+use crate::commands::session::notes::{JOURNAL_LOST, RESUMED, RUN};
 use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe, kept};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -117,7 +118,13 @@ impl Earlier {
             Unfinished::Resume => Fate::Continues,
             Unfinished::Restart => Fate::Restarts,
         };
-        Ok(session.unfinished(key)?.map(|(folder, state)| Earlier {
+        let Some((folder, mut state)) = session.unfinished(key)? else {
+            return Ok(None);
+        };
+        if fate != Fate::Refused && !session.is_dry_run {
+            state = first_release::convert_job(&folder)?;
+        }
+        Ok(Some(Earlier {
             folder: Arc::new(folder),
             state,
             fate,
@@ -137,9 +144,9 @@ impl Earlier {
         (&self.folder, &self.state)
     }
 
-    /// True if the job has committed a batch. Opens its journal.
+    /// True if the job has committed a batch, or may have. Opens its journal.
     pub fn has_committed(&self) -> Result<bool> {
-        Ok(self.folder.open_store()?.job.tally.batches > 0)
+        Ok(JOURNAL_LOST.is_in(&self.state) || self.folder.open_store()?.job.tally.batches > 0)
     }
 
     /// The tenants of a collection that the job has activated and not deactivated again.
@@ -338,6 +345,12 @@ impl<'a> Driver<'a> {
         let folder = earlier.folder;
         let opened = folder.open_store()?;
         self.record(work, &folder)?;
+        if JOURNAL_LOST.is_in(&earlier.state) && opened.store.last_number() == 0 {
+            self.session.warn(&format!(
+                "the journal of job {} is from an earlier release; its work is repeated",
+                folder.id()
+            ));
+        }
         let runs = RESUMED.of(&folder.state()?)?.unwrap_or(0) + 1;
         let state = folder.update_state(|state| {
             RESUMED.set(state, &runs);

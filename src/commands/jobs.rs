@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::recorded::Recorded;
+use super::released::first_release;
 use super::request::{RestoreOptions, Work};
 use super::run::{RunState, RunStatus, is_verdict};
 use super::server::Servers;
@@ -256,7 +257,7 @@ pub(crate) fn cancel<'a>(
 ) -> Running<'a, ()> {
     Box::pin(async move {
         let (folder, server) = (session.state.open_job(id)?, &servers.main);
-        let state = folder.state()?;
+        let state = first_release::convert_job(&folder)?;
         if state.is_done && folder.obligations()?.is_empty() {
             let message = format!("job {id} is finished; there is nothing to cancel");
             return Err(Error::new(Kind::Usage, message));

@@ -14,7 +14,7 @@ use super::{Hooks, Obligation, Opened, Rejects, Rollback, State, StoreKind};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind};
-use crate::journal::store::record::damaged;
+use crate::journal::store::record::{FirstRelease, damaged};
 use crate::journal::store::{file_store, sled_store};
 use crate::journal::{durable, obligation, space, stamp};
 use crate::sync::Mutex;
@@ -75,6 +75,13 @@ impl JobFolder {
         opened.map_err(|error| match error.kind() {
             Kind::JournalDamaged => error.with_hint(hint(state.spec.identity.kind)),
             _ => error,
+        })
+    }
+
+    /// True if the journal has the records of the first release, which [`JobFolder::open_store`] refuses.
+    pub(crate) fn has_journal_of_first_release(&self) -> bool {
+        self.open_store().is_err_and(|error| {
+            std::error::Error::source(&error).is_some_and(|cause| cause.is::<FirstRelease>())
         })
     }
 

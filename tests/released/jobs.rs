@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use elysiactl::sandbox::Store;
 use serde_json::Value;
 use support::program::{Ended, World};
 
@@ -44,6 +45,20 @@ impl KilledJob {
             folder: folder.to_owned(),
             world,
         }
+    }
+
+    /// Runs a command that needs proof that the collection is the job's. In the jobs in `unidentified`, only the journal
+    /// had that proof: the command changes nothing until the user vouches for the collection.
+    fn run_vouching(&self, words: &str, unidentified: &[&str]) -> Ended {
+        if !unidentified.iter().any(|name| self.folder.ends_with(name)) {
+            return self.world.run(words);
+        }
+        let writes = self.world.writes();
+        let refused = self.world.run(words).with(8);
+        let said = format!("{}{}", refused.stdout, refused.stderr);
+        assert!(said.contains("pass --moved"), "{said}");
+        assert_eq!(self.world.writes(), writes);
+        self.world.run(&format!("{words} --moved"))
     }
 
     fn is_backup(&self) -> bool {
@@ -113,17 +128,21 @@ fn replacements(world: &World, collections: &[Collection]) -> Vec<(String, Strin
     all
 }
 
+/// `791078a` restored each archive as a job of its own, so this command is not one job.
+const TWO_JOBS: &str = "791078a/jobs/restore-two";
+
 /// Runs the check on every job of a release, and names those that fail.
 fn for_each_job(release: &str, check: impl Fn(&KilledJob) + std::panic::RefUnwindSafe) {
     let mut folders = entries(&released(release).join("jobs"));
+    folders.retain(|folder| !folder.ends_with(TWO_JOBS));
     assert!(folders.len() >= 10, "{folders:?}");
     folders.retain(|folder| std::panic::catch_unwind(|| check(&KilledJob::of(folder))).is_err());
     assert!(folders.is_empty(), "failed: {folders:#?}");
 }
 
-fn cancel(job: &KilledJob) {
+fn cancel(job: &KilledJob, unidentified: &[&str]) {
     let words = format!("jobs cancel {} --force", job.id);
-    job.world.run(&words).with(0);
+    job.run_vouching(&words, unidentified).with(0);
     job.assert_nothing_is_left();
     assert_eq!(job.world.archives("out"), [""; 0]);
     // No collection is lost, also if a clear had deleted it. A source is as it was before the job.
@@ -156,5 +175,94 @@ fn jobs_of_74c35ea_are_continued_by_their_command() {
 
 #[test]
 fn jobs_of_74c35ea_are_cancelled() {
-    for_each_job("74c35ea", cancel);
+    for_each_job("74c35ea", |job| cancel(job, &[]));
+}
+
+/// Finishes a job of `791078a`, whose journal cannot be read.
+fn finish_without_journal(job: &KilledJob, words: &str) {
+    if job.folder.ends_with("clear-not-yet") {
+        // That release deleted inactive tenants without a flag. Nothing is deleted yet, so today's rule applies.
+        let refused = job.world.run(words).with(7);
+        assert!(refused.stdout.contains("--with-inactive"), "{refused:#?}");
+        let again = format!("{} --with-inactive --restart", job.words);
+        job.world.run(&again).with(0);
+    } else {
+        let ended = job.run_vouching(words, &["restore-merge-tenant", "clear-whole-tenant"]);
+        let summary = ended.with(0).json().pop().unwrap();
+        let is_same_job = summary["jobs"][0]["job"] == job.id.as_str();
+        assert_eq!(is_same_job, !job.is_backup(), "{summary}");
+    }
+    job.assert_is_finished();
+}
+
+#[test]
+fn jobs_of_791078a_are_finished_by_their_id() {
+    for_each_job("791078a", |job| {
+        finish_without_journal(job, &format!("jobs resume {} --json", job.id));
+    });
+}
+
+#[test]
+fn jobs_of_791078a_are_finished_by_their_command() {
+    for_each_job("791078a", |job| {
+        finish_without_journal(job, &format!("{} --resume --json", job.words));
+    });
+}
+
+#[test]
+fn a_restore_of_two_archives_by_791078a_is_finished_one_archive_at_a_time() {
+    let job = KilledJob::of(&released(TWO_JOBS));
+    let resume = format!("jobs resume {}", job.id);
+    let refused = job.world.run(&format!("{} --resume", job.words)).with(7);
+    assert!(refused.stderr.contains(&resume), "{refused:#?}");
+    job.world.run(&resume).with(0);
+    let rest = job.words.replace("in/Article.json.zst", "");
+    job.world.run(&rest).with(0);
+    job.assert_is_finished();
+}
+
+#[test]
+fn jobs_of_791078a_are_cancelled() {
+    for_each_job("791078a", |job| {
+        cancel(job, &["restore-tenants", "restore-merge-tenant"]);
+    });
+}
+
+#[test]
+fn a_job_of_791078a_does_not_change_a_collection_of_somebody_else() {
+    for name in [
+        "restore",
+        "restore-tenants",
+        "restore-merge",
+        "clear-by-id",
+        "clear-one-tenant",
+    ] {
+        let job = KilledJob::of(&released("791078a/jobs").join(name));
+        let (world, store) = (&job.world, job.world.store());
+        let mut other = Collection::all_in(&job.folder.join("killed.json")).remove(0);
+        other.objects[0].numbers = vec![-1];
+        other.objects.truncate(1);
+        store.restore(&Store::new().snapshot());
+        other.create(world);
+        let before = store.dump(other.name());
+        world.run(&format!("jobs resume {}", job.id)).with(8);
+        assert_eq!(store.dump(other.name()), before, "{name}");
+    }
+}
+
+#[test]
+fn only_a_run_that_continues_a_job_of_791078a_sets_its_journal_aside() {
+    let job = KilledJob::of(&released("791078a/jobs/restore"));
+    let state = job
+        .world
+        .state_dir()
+        .join("jobs")
+        .join(&job.id)
+        .join("state.json");
+    let before = read(&state);
+    job.world.run(&job.words).with(8);
+    job.world
+        .run(&format!("{} --resume --dry-run", job.words))
+        .with(0);
+    assert_eq!(read(&state), before);
 }

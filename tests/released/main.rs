@@ -84,7 +84,7 @@ impl Collection {
     fn create(&self, world: &World) {
         let (store, name) = (world.store(), self.name());
         let mut definition = self.definition.clone();
-        if !self.tenants.is_empty() {
+        if definition["multiTenancyConfig"]["enabled"] == true {
             // The server returns this setting, but refuses it beside tenants.
             definition.as_object_mut().unwrap().remove("shardingConfig");
         }

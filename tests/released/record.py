@@ -37,6 +37,7 @@ class Job:
     count: int
     before: tuple[str, ...] = ()
     store: str = "sled"
+    only: str = ""  # the one commit that it is recorded for
 
 
 JOBS = {
@@ -53,6 +54,13 @@ JOBS = {
     "restore-merge": Job(
         f"col restore in/Article.json.zst --name Author --merge --force {SMALL}", BATCH, 3, (ARTICLES,)
     ),
+    "restore-merge-tenant": Job(
+        f"col restore in/Note.json.zst --name Note --tenant active --merge --force {SMALL}",
+        BATCH,
+        2,
+        (NOTES,),
+        only="791078a",
+    ),
     "restore-two": Job(
         f"col restore in/Article.json.zst in/Author.json.zst --name-suffix Copy --schema-patch patch.json {SMALL}",
         BATCH,
@@ -61,7 +69,15 @@ JOBS = {
     ),
     "clear": Job("col clear Article --force --method recreate", "DELETE /v1/schema/Article$", 1),
     "clear-tenants": Job("col clear Note --force --with-inactive", "DELETE /v1/schema/Note$", 1),
-    "clear-inactive": Job("col clear Note --force", "DELETE /v1/schema/Note$", 1),
+    "clear-inactive": Job("col clear Note --force", "DELETE /v1/schema/Note$", 1, only="791078a"),
+    "clear-not-yet": Job("col clear Note --force", "POST /v1/schema$", 1, only="791078a"),
+    "clear-saved": Job("col clear Article --force --backup-to saved", "DELETE /v1/schema/Article$", 1, only="791078a"),
+    "clear-one-tenant": Job(
+        f"col clear Note --force --tenant active {SMALL}", "DELETE /v1/batch/objects", 1, only="791078a"
+    ),
+    "clear-whole-tenant": Job(
+        f"col clear Note --force --tenant active {SMALL}", "DELETE /v1/batch/objects", 2, only="791078a"
+    ),
     "clear-by-id": Job(f"col clear Article --force --method by-id {SMALL}", "DELETE /v1/batch/objects", 2),
     "clear-ids": Job(f"col clear Article --force --ids @ids.txt {SMALL}", "DELETE /v1/batch/objects", 2),
     "copy": Job(f"col copy Article Copy {SMALL}", BATCH, 3),
@@ -310,8 +326,7 @@ def record_job(options, job, target):
         words = f"{job.words} {world.label()}".strip() if job.words.startswith("col backup") else job.words
         world.job = job
         ended, code = world.run(words, ELYSIACTL_JOURNAL_STORE=job.store)
-        # The release lacks a flag, or refuses the command without one.
-        if code in (2, 7):
+        if code == 2:
             print(f"left out: {words}: {ended.stderr.decode().splitlines()[0]}")
             return
         assert code == -9, (code, ended)
@@ -325,7 +340,8 @@ def record_job(options, job, target):
 
 def record_jobs(options, target):
     for name, job in JOBS.items():
-        record_job(options, job, target / "jobs" / name)
+        if job.only in ("", options.commit) and not (target / "jobs" / name).exists():
+            record_job(options, job, target / "jobs" / name)
 
 
 def record_archives(options, target):
@@ -458,7 +474,6 @@ def main():
     target = Path(__file__).with_name(options.commit)
     target.mkdir(exist_ok=True)
     for part in options.parts:
-        remove(target / part)
         parts[part](options, target)
 
 

@@ -9,7 +9,7 @@ use crate::commands::identity::{
 use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::must_end;
 use crate::commands::session::is_published;
-use crate::commands::session::notes::{ARCHIVE, age};
+use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, age};
 use crate::commands::source::Inactive;
 use crate::count::counted;
 use crate::error::Result;
@@ -57,6 +57,12 @@ impl BackupOperation<'_> {
         if self.is_too_old(state)? {
             return Ok(Some(format!(
                 "job {} is too old to be resumed (--resume-within); the backup starts over",
+                state.job
+            )));
+        }
+        if JOURNAL_LOST.is_in(state) {
+            return Ok(Some(format!(
+                "the journal of job {} is from an earlier release; the backup starts over",
                 state.job
             )));
         }

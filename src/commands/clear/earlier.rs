@@ -13,6 +13,7 @@ use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{Continue, Doubt, Marks, Same, ask, may_continue, record_move};
 use crate::commands::obligations;
 use crate::commands::obligations::definition::Kept;
+use crate::commands::session::notes::JOURNAL_LOST;
 use crate::commands::session::{Claimed, Session};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -100,7 +101,7 @@ pub(super) async fn recognise(
             {
                 return Ok(Fate::Continues);
             }
-            job.tally.batches > 0
+            job.tally.batches > 0 || JOURNAL_LOST.is_in(state)
         }
         _ => true,
     };

@@ -2,6 +2,7 @@
 //! arguments into options, and hand them to the driver.
 
 mod calls;
+pub(super) mod first_release;
 mod jobs;
 mod requests;
 

@@ -13,6 +13,8 @@ pub(in crate::commands) const SERVER_TIME: Note<i64> = Note::named("server time"
 pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
 /// The id of the run that the job belongs to.
 pub(in crate::commands) const RUN: Note<String> = Note::named("run");
+/// The job has lost its journal and continues with an empty one. It may have changed more than that one says.
+pub(in crate::commands) const JOURNAL_LOST: Flag = Flag::named("journal lost");
 /// The archive of a backup has its final name: later changes of the collection do not matter.
 pub(in crate::commands) const PUBLISHED: Flag = Flag::named("published");
 /// The file name of the archive that a backup writes.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::commands::identity::replicas;
 use crate::commands::identity::{Same, first_witnesses, look_at};
 use crate::commands::obligations::definition::active;
+use crate::commands::session::notes::JOURNAL_LOST;
 use crate::commands::target::created::{Created, has_only_active_tenants};
 use crate::commands::target::properties::check_definition;
 use crate::commands::target::{Additions, Target};
@@ -155,7 +156,9 @@ impl Target<'_> {
             Same::Unknown(_) => Ok(Created::claim(&self.folder.obligations()?, &self.name)
                 .is_some()
                 && has_only_active_tenants(&self.client, &self.name, found).await?
-                && self.count_all(found).await? == 0),
+                // Without its journal, the job has compared the objects with its source before it continued.
+                && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
+                    || self.count_all(found).await? == 0)),
         }
     }
 

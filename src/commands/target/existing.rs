@@ -9,6 +9,7 @@ use crate::commands::identity::{
 };
 use crate::commands::obligations;
 use crate::commands::session::Session;
+use crate::commands::session::notes::JOURNAL_LOST;
 use crate::commands::target::created::cancel_hint;
 use crate::commands::target::{Created, Rules, check_merge};
 use crate::count::counted;
@@ -196,6 +197,8 @@ impl Existing<'_> {
         let policy = session.context().policy;
         let same = ask(&policy, client, name, &marks).await?;
         let has_committed = match &same {
+            // A collection that the job has created can still be identified by its objects.
+            Same::Unknown(_) if self.rules.merge && JOURNAL_LOST.is_in(state) => true,
             Same::Unknown(_) => tally(&folder.open_store()?.job).batches > 0,
             _ => true,
         };

@@ -12,6 +12,9 @@ use crate::job::{JobId, LaneId, Step};
 /// The version of the record format.
 const VERSION: u8 = 4;
 
+/// The version that the first release wrote. Its steps cannot be turned into ours.
+const FIRST_RELEASE: u8 = 2;
+
 /// Maximum size of a record. sled moves values of a few hundred KB to separate files, which our sync does not reach.
 pub(in crate::journal) const RECORD_BYTES: usize = 64 << 10;
 
@@ -102,13 +105,30 @@ pub(in crate::journal) fn unseal(address: Address, value: &[u8]) -> Result<&[u8]
     }
     match sealed.split_first() {
         Some((&VERSION, body)) => Ok(body),
-        Some((&version, _)) => Err(other_version("journal records", version.into(), VERSION)
-            .with_hint(
+        Some((&version, _)) => {
+            let error = other_version("journal records", version.into(), VERSION).with_hint(
                 "use the release of elysiactl that started the job, or pass --restart to start over",
-            )),
+            );
+            if version == FIRST_RELEASE {
+                return Err(error.with_cause(FirstRelease));
+            }
+            Err(error)
+        }
         None => Err(damaged("a record is empty")),
     }
 }
+
+/// The cause of the error for a record of the first release.
+#[derive(Debug)]
+pub(in crate::journal) struct FirstRelease;
+
+impl std::fmt::Display for FirstRelease {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the first release of elysiactl wrote them")
+    }
+}
+
+impl std::error::Error for FirstRelease {}
 
 fn checksum(address: Address, sealed: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
