@@ -15,6 +15,7 @@ mod compare;
 mod detection;
 mod mangled;
 mod recording;
+mod replicas;
 mod session;
 
 use std::path::Path;

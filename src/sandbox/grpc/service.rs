@@ -55,7 +55,12 @@ impl Service {
     }
 
     fn handle_call(&self, method: &str, message: &[u8], short_page: Option<usize>) -> Answer {
-        let call = self.plain_call(short_page);
+        let store = self.store.for_request(READS.contains(&method));
+        let store = store.ok_or_else(|| Status::new(Code::Unavailable, "the node is down"))?;
+        let call = Call {
+            store: &store,
+            ..self.plain_call(short_page)
+        };
         let began = Instant::now();
         let took = || began.elapsed().as_secs_f32();
         match method {

@@ -126,6 +126,7 @@ pub(in crate::sandbox) fn apply(
     filter: &Filter,
     dry_run: bool,
 ) -> Result<Deletion, String> {
+    let missing = data.nodes_missing(name);
     let class = data
         .classes
         .get_mut(&capitalised(name))
@@ -133,16 +134,18 @@ pub(in crate::sandbox) fn apply(
     let partition = class
         .awake(tenant)
         .map_err(|text| format!("cannot find objects: {text}"))?;
-    let mut chosen = filter.matches(&partition.objects);
+    let mut chosen = filter.matches(&partition.lags.union(&partition.objects));
     let matches = chosen.len();
     chosen.truncate(call.settings.query_maximum_results);
-    let is_refused = !dry_run && chosen.iter().any(|id| class.is_read_only(tenant, *id));
+    // Read-only replicas refuse a dry run, too.
+    let is_refused =
+        (!dry_run || missing.is_some()) && chosen.iter().any(|id| class.is_read_only(tenant, *id));
     if !dry_run
         && !is_refused
         && let Some(partition) = class.partitions.get_mut(tenant)
     {
         for id in &chosen {
-            partition.objects.remove(id);
+            partition.write(*id, None, missing.as_ref());
         }
     }
     Ok(Deletion {

@@ -139,7 +139,7 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         .map_err(failed)?;
     let ids: Option<Vec<Uuid>> = filter.map(|filter| filter.matches(&partition.objects));
     if !is_count {
-        return Ok(read(class, tenant, field, ids));
+        return Ok(read(call, class, tenant, field, ids));
     }
     for asked in field
         .fields
@@ -154,7 +154,8 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
             ));
         }
     }
-    let count = ids.map_or(partition.objects.len(), |ids| ids.len());
+    let all = || call.count(&class.name, tenant, partition.objects.len());
+    let count = ids.map_or_else(all, |ids| ids.len());
     Ok(json!([{"meta": {"count": count}}]))
 }
 
@@ -176,7 +177,13 @@ fn check_tenant_argument(class: &Class, field: &Field, object: &str) -> Result<(
     }
 }
 
-fn read(class: &Class, tenant: &str, field: &Field, ids: Option<Vec<Uuid>>) -> Value {
+fn read(
+    call: &Call<'_>,
+    class: &Class,
+    tenant: &str,
+    field: &Field,
+    ids: Option<Vec<Uuid>>,
+) -> Value {
     let Some(partition) = class.partitions.get(tenant) else {
         return Value::Null;
     };
@@ -193,10 +200,24 @@ fn read(class: &Class, tenant: &str, field: &Field, ids: Option<Vec<Uuid>>) -> V
             && ids.as_ref().is_none_or(|ids| ids.binary_search(id).is_ok())
     });
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+    let level = field
+        .argument("consistencyLevel")
+        .and_then(Value::as_str)
+        .unwrap_or("ONE");
     let shown = chosen.take(limit).map(|(id, object)| {
+        let is_consistent = call.store.is_consistent(&class.name, tenant, *id, level);
+        let additional = |asked: &Field| {
+            let value = match asked.name.as_str() {
+                "id" => json!(id.to_string()),
+                "isConsistent" => json!(is_consistent),
+                "lastUpdateTimeUnix" => json!(object.updated.to_string()),
+                _ => Value::Null,
+            };
+            (asked.name.clone(), value)
+        };
         let properties: Value = serde_json::from_str(&object.properties).unwrap_or_default();
         let member = |asked: &Field| match asked.name.as_str() {
-            "_additional" => json!({"id": id.to_string()}),
+            "_additional" => asked.fields.iter().map(additional).collect(),
             name => properties[name].clone(),
         };
         field

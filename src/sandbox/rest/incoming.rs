@@ -177,6 +177,7 @@ impl<'v, 'a> Incoming<'v, 'a> {
         prepared: Prepared,
         created: Option<i64>,
     ) -> Result<(), String> {
+        let lagging = data.nodes_missing(&self.class);
         let class = data
             .classes
             .get_mut(&self.class)
@@ -207,7 +208,7 @@ impl<'v, 'a> Incoming<'v, 'a> {
             indexed: known.unwrap_or_else(|| (!canonical).then(|| self.id_text.as_str().into())),
             unreadable: prepared.unreadable.map(Into::into),
         };
-        partition.objects.insert(self.id, Arc::new(object));
+        partition.write(self.id, Some(Arc::new(object)), lagging.as_ref());
         Ok(())
     }
 

@@ -128,14 +128,23 @@ fn shards(class: &Class) -> Vec<Value> {
 
 /// A node that is away is not listed, but the other nodes still count it as a member.
 pub(in crate::sandbox) fn statistics(call: &Call<'_>, host: &str) -> Answer {
-    let members = (1..=1 + call.settings.lost_nodes).map(|number| format!("node{number}"));
-    let member = |id| json!({"address": host, "id": id, "suffrage": 0});
+    let nodes = call.store.read().nodes.clone();
+    let members =
+        (1..=1 + nodes.others + call.settings.lost_nodes).map(|number| format!("node{number}"));
+    // The nodes of one cluster know each other under the same addresses.
+    let address = |id: &str| {
+        if nodes.others == 0 {
+            host.to_owned()
+        } else {
+            format!("{id}:8300")
+        }
+    };
+    let member = |id: String| json!({"address": address(&id), "id": id, "suffrage": 0});
     let known: Vec<Value> = members.map(member).collect();
-    let node = json!({
-        "name": "node1", "status": "HEALTHY", "ready": true, "raft": {"latestConfiguration": known},
-    });
+    let node = |number| json!({"name": format!("node{number}"), "status": "HEALTHY", "ready": true, "raft": {"latestConfiguration": known}});
+    let statistics: Vec<Value> = nodes.up().map(node).collect();
     Ok(Reply::ok(
-        &json!({"statistics": [node], "synchronized": true}),
+        &json!({"statistics": statistics, "synchronized": true}),
     ))
 }
 

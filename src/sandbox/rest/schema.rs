@@ -10,6 +10,7 @@ use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::class::{Activity, Class};
 use crate::sandbox::store::memory::{Data, capitalised};
 use crate::sandbox::value::json::Json;
+use crate::weaviate::Capability;
 
 const CLASS: Shape = Shape {
     parameter: "objectClass",
@@ -278,11 +279,28 @@ pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
                 return json!({"name": shard.name, "per_node_status": {}, "vectorQueueSize": 0});
             }
             let status = if shard.read_only { "READONLY" } else { "READY" };
-            match class.partitions.get(&shard.name).map(|partition| partition.activity) {
-                Some(Activity::Cold | Activity::Frozen) => json!({"name": shard.name, "vectorQueueSize": 0}),
-                _ => json!({
-                    "name": shard.name, "per_node_status": {"node1": status}, "status": status, "vectorQueueSize": 0,
-                }),
+            match class
+                .partitions
+                .get(&shard.name)
+                .map(|partition| partition.activity)
+            {
+                Some(Activity::Cold | Activity::Frozen) => {
+                    json!({"name": shard.name, "vectorQueueSize": 0})
+                }
+                _ => {
+                    let mut shown =
+                        json!({"name": shard.name, "status": status, "vectorQueueSize": 0});
+                    if call.settings.has(Capability::ReplicaStatus) {
+                        let nodes = data.nodes.up().take(if class.is_replicated() {
+                            usize::MAX
+                        } else {
+                            1
+                        });
+                        shown["per_node_status"] =
+                            nodes.map(|node| (format!("node{node}"), status)).collect();
+                    }
+                    shown
+                }
             }
         })
         .collect();

@@ -8,7 +8,8 @@ use crate::sandbox::rest::listing::{includes_vectors, is_unreadable, unreadable_
 use crate::sandbox::server::call::{Call, Shape, path_id};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::class::Class;
-use crate::sandbox::store::memory::{Data, capitalised};
+use crate::sandbox::store::memory::{Data, Store, capitalised};
+use crate::sandbox::store::replicas::Repair;
 use crate::sandbox::value::json::Json;
 use crate::sandbox::value::values;
 
@@ -106,7 +107,8 @@ pub(in crate::sandbox) fn get(call: &Call<'_>, class: Option<&str>, id: &str) ->
     if let Some(class) = class {
         wake(call, class, tenant);
     }
-    let data = call.store.read();
+    let store = replica_for(call, class, id)?;
+    let data = store.read();
     let class = class_of(&data, class, id)?;
     let partition = class
         .partition(tenant)
@@ -141,6 +143,51 @@ pub(in crate::sandbox) fn get(call: &Call<'_>, class: Option<&str>, id: &str) ->
     Ok(Reply::text(200, out))
 }
 
+/// The replica that answers for an object: that of the node that the request names, or the own one after a repair.
+fn replica_for(call: &Call<'_>, class: Option<&str>, id: Uuid) -> Result<Store, Reply> {
+    let data = call.store.read();
+    let Some(class) = class
+        .and_then(|name| data.class(name))
+        .filter(|it| it.is_replicated())
+    else {
+        return Ok(call.store.clone());
+    };
+    let (mut node, level) = (
+        call.store.node_number(),
+        call.query("consistency_level").unwrap_or("QUORUM"),
+    );
+    if let Some(name) = call.query("node_name") {
+        let named = data.nodes.up().find(|node| format!("node{node}") == name);
+        node = named.ok_or_else(|| {
+            search_error(500, class, &format!("cannot resolve node name: {name}"))
+        })?;
+    } else {
+        let refused = "store is read-only due to: manually set by user";
+        let why = match call.store.repair(&class.name, call.tenant(), id, level) {
+            Repair::Done => None,
+            Repair::Conflict => {
+                Some("conflict: object has been deleted on another replica".to_owned())
+            }
+            Repair::Refused { is_deletion: true } => {
+                Some(format!("overwrite deleted object: {refused}"))
+            }
+            Repair::Refused { is_deletion: false } => {
+                Some(format!("overwrite stale object: {refused}"))
+            }
+        };
+        if let Some(why) = why {
+            let text =
+                format!("cannot achieve consistency level \"{level}\": read repair error: {why}");
+            return Err(search_error(500, class, &text));
+        }
+    }
+    Ok(if call.store.has_lags() {
+        call.store.replica(node)
+    } else {
+        call.store.clone()
+    })
+}
+
 fn class_of<'d>(data: &'d Data, class: Option<&str>, id: Uuid) -> Result<&'d Class, Reply> {
     let found = match class {
         Some(name) => data.class(name),
@@ -163,7 +210,8 @@ fn search_error(status: u16, class: &Class, text: &str) -> Reply {
 pub(in crate::sandbox) fn head(call: &Call<'_>, class: Option<&str>, id: &str) -> Answer {
     let id = path_id(id)?;
     call.check_consistency_level()?;
-    let data = call.store.read();
+    let store = replica_for(call, class, id)?;
+    let data = store.read();
     let class = class_of(&data, class, id)?;
     let partition = class
         .partition(call.tenant())
@@ -183,6 +231,7 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>, class: Option<&str>, id: &str)
         Some(name) => data.resolve(name),
         None => class_of(&data, None, id)?.name.clone(),
     };
+    let missing = data.nodes_missing(&name);
     let place = "could not delete object from vector repo";
     let Some(class) = data.classes.get_mut(&name) else {
         let text = format!(
@@ -200,7 +249,7 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>, class: Option<&str>, id: &str)
     let partition = class
         .awake(call.tenant())
         .map_err(|text| Reply::error(422, format!("{place}: {text}")))?;
-    partition.objects.remove(&id);
+    partition.write(id, None, missing.as_ref());
     Ok(Reply::empty(204))
 }
 

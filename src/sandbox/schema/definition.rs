@@ -31,7 +31,7 @@ pub(in crate::sandbox) fn define(
     tenancy(&mut out, sent, purpose)?;
     out.insert(
         "replicationConfig".into(),
-        replication(&sent["replicationConfig"], settings)?,
+        replication(&sent["replicationConfig"], data, settings)?,
     );
     time_to_live(&mut out, sent, settings)?;
     out.insert("class".into(), name.into());
@@ -154,9 +154,9 @@ fn sharding(given: &Value) -> Value {
     })
 }
 
-fn replication(given: &Value, settings: &Settings) -> Result<Value, Reply> {
+fn replication(given: &Value, data: &Data, settings: &Settings) -> Result<Value, Reply> {
     let factor = given["factor"].as_i64().unwrap_or(1).max(1);
-    let nodes = 1 + settings.lost_nodes;
+    let nodes = data.nodes.all().count() + settings.lost_nodes;
     if factor > nodes as i64 {
         let text = format!(
             "could not find enough weaviate nodes for replication: {nodes} available, {factor} requested"

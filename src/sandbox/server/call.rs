@@ -7,6 +7,7 @@ use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::settings::Settings;
 use crate::sandbox::store::memory::Store;
 use crate::sandbox::value::json::Json;
+use crate::weaviate::Capability;
 
 /// A request whose path, method, token and content type were accepted.
 pub(in crate::sandbox) struct Call<'a> {
@@ -76,6 +77,14 @@ impl<'a> Call<'a> {
             )
         };
         text.parse().map(Some).map_err(refuse)
+    }
+
+    /// The count of all objects in a tenant, of which the answering replica has `own`.
+    pub(in crate::sandbox) fn count(&self, class: &str, tenant: &str, own: usize) -> usize {
+        let majority = self.store.majority_count(class, tenant);
+        majority
+            .filter(|_| self.settings.has(Capability::MajorityCount))
+            .unwrap_or(own)
     }
 
     /// Refuses an unknown `consistency_level`.

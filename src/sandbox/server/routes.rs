@@ -51,6 +51,10 @@ impl Service {
     }
 
     fn dispatch(&self, request: &Request, short_page: Option<usize>) -> Answer {
+        let store = self
+            .store
+            .for_request(!is_write(&request.method, &request.path));
+        let store = store.ok_or_else(|| Reply::empty(503))?;
         let Some(parts) = segments(&request.path) else {
             return Ok(meta::redirect());
         };
@@ -73,7 +77,7 @@ impl Service {
         check_mode(self.settings.mode, method, &parts)?;
         let body = self.body_text(request);
         let call = Call {
-            store: &self.store,
+            store: &store,
             settings: &self.settings,
             faults: &self.faults,
             query: &query,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::weaviate::{Capability, version_numbers};
+
 /// The requests that the server accepts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Mode {
@@ -73,6 +75,13 @@ pub struct Settings {
     /// How long an idle REST connection is kept open. The real server closes it after 10 s, and never closes gRPC
     /// connections.
     pub idle_timeout: Option<Duration>,
+}
+
+impl Settings {
+    /// True if a server of this version can do that.
+    pub(in crate::sandbox) fn has(&self, capability: Capability) -> bool {
+        capability.is_in(version_numbers(&self.version))
+    }
 }
 
 impl Default for Settings {

@@ -1,16 +1,15 @@
 //! A class in memory: its definition, its properties prepared for checking values, its tenants or shards, and its
 //! objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::Value;
 use uuid::Uuid;
 
 use crate::sandbox::store::object::Object;
-
-/// The objects of one tenant or of a class without tenants, ordered by the bytes of their ids.
-pub(in crate::sandbox) type Objects = BTreeMap<Uuid, Arc<Object>>;
+use crate::sandbox::store::replicas::Lags;
+pub(in crate::sandbox) use crate::sandbox::store::replicas::Objects;
 
 /// The data type of a property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,7 +137,9 @@ impl Activity {
 #[derive(Debug, Clone)]
 pub(in crate::sandbox) struct Partition {
     pub(in crate::sandbox) activity: Activity,
+    /// The newest version of each object.
     pub(in crate::sandbox) objects: Objects,
+    pub(in crate::sandbox) lags: Lags,
     /// The number of dimensions of each vector index, set by its first vector. The unnamed index has the name `""`.
     pub(in crate::sandbox) dimensions: BTreeMap<Box<str>, usize>,
 }
@@ -148,7 +149,22 @@ impl Partition {
         Partition {
             activity,
             objects: Objects::new(),
+            lags: Lags::default(),
             dimensions: BTreeMap::new(),
+        }
+    }
+
+    /// Stores or deletes an object. `missing` are the nodes that miss it; `None` if there is one replica.
+    pub(in crate::sandbox) fn write(
+        &mut self,
+        id: Uuid,
+        object: Option<Arc<Object>>,
+        missing: Option<&BTreeSet<usize>>,
+    ) {
+        match (missing, object) {
+            (Some(missing), object) => self.lags.write(&mut self.objects, id, object, missing),
+            (None, Some(object)) => _ = self.objects.insert(id, object),
+            (None, None) => _ = self.objects.remove(&id),
         }
     }
 }
@@ -213,6 +229,10 @@ impl Class {
 
     pub(in crate::sandbox) fn has_tenants(&self) -> bool {
         self.tenancy("enabled")
+    }
+
+    pub(in crate::sandbox) fn is_replicated(&self) -> bool {
+        self.definition["replicationConfig"]["factor"].as_u64() > Some(1)
     }
 
     /// A flag in `multiTenancyConfig`.

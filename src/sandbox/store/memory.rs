@@ -4,6 +4,7 @@
 //! so a snapshot of 100,000 objects copies only the map.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use uuid::Uuid;
 
 use crate::sandbox::store::class::{Activity, Class};
 use crate::sandbox::store::object::{NamedVector, Object};
+use crate::sandbox::store::replicas::Nodes;
 use crate::sync::RwLock;
 
 /// All data of a server.
@@ -19,6 +21,7 @@ use crate::sync::RwLock;
 pub(in crate::sandbox) struct Data {
     pub(in crate::sandbox) classes: BTreeMap<String, Class>,
     pub(in crate::sandbox) aliases: BTreeMap<String, String>,
+    pub(in crate::sandbox) nodes: Nodes,
     /// How far the server's clock is ahead of this machine's, in milliseconds.
     clock_ahead: i64,
 }
@@ -105,7 +108,26 @@ pub struct Dumped {
 
 /// The shared data of a sandbox; clones see the same data.
 #[derive(Debug, Clone, Default)]
-pub struct Store(Arc<RwLock<Data>>);
+pub struct Store {
+    pub(super) data: Arc<RwLock<Data>>,
+    /// Set if `data` is a copy of one replica: the data of the cluster.
+    pub(super) origin: Option<Arc<RwLock<Data>>>,
+    pub(super) answering: Answering,
+}
+
+/// The node that answers the requests to a sandbox.
+#[derive(Debug, Clone)]
+pub(super) enum Answering {
+    Node(usize),
+    /// Each node in turn; with the number of requests so far.
+    InTurn(Arc<AtomicUsize>),
+}
+
+impl Default for Answering {
+    fn default() -> Self {
+        Answering::Node(1)
+    }
+}
 
 impl Store {
     /// An empty store.
@@ -114,11 +136,11 @@ impl Store {
     }
 
     pub(in crate::sandbox) fn read(&self) -> RwLockReadGuard<'_, Data> {
-        self.0.read()
+        self.data.read()
     }
 
     pub(in crate::sandbox) fn write(&self) -> RwLockWriteGuard<'_, Data> {
-        self.0.write()
+        self.data.write()
     }
 
     /// A copy of all data, taken between two writes.

@@ -1,7 +1,9 @@
 //! The data in memory: collections, tenants, objects and snapshots.
 
 pub(super) mod class;
+pub(super) mod cluster;
 pub(super) mod memory;
 pub(super) mod object;
+pub(super) mod replicas;
 pub(super) mod sample;
 pub(super) mod ttl;

@@ -47,7 +47,7 @@ impl Store {
         {
             return;
         }
-        let time = data.now();
+        let (time, missing) = (data.now(), data.nodes_missing(collection));
         let Some(class) = data.class_mut(collection) else {
             return;
         };
@@ -65,7 +65,7 @@ impl Store {
                 if dimensions > 0 {
                     partition.dimensions.entry("".into()).or_insert(dimensions);
                 }
-                partition.objects.insert(id, Arc::new(object));
+                partition.write(id, Some(Arc::new(object)), missing.as_ref());
             }
         }
     }

@@ -25,7 +25,7 @@ pub(in crate::sandbox::grpc) fn aggregate(
         .map_err(|text| format!("aggregate: {text}"))?;
     let count = match filter {
         _ if !request.objects_count => 0,
-        None => partition.objects.len(),
+        None => call.count(&class.name, &request.tenant, partition.objects.len()),
         Some(filter) => filter.matches(&partition.objects).len(),
     };
     Ok(AggregateReply {

@@ -47,6 +47,11 @@ pub(in crate::sandbox::grpc) fn search(
         picks: &picks,
         metadata: request.metadata.clone().unwrap_or_default(),
         tenant: &request.tenant,
+        level: match request.consistency_level {
+            Some(2) => "QUORUM",
+            Some(3) => "ALL",
+            _ => "ONE",
+        },
     };
     let found = page.find(request)?;
     Ok(SearchReply {
@@ -116,6 +121,7 @@ struct Page<'a> {
     picks: &'a Picks,
     metadata: MetadataRequest,
     tenant: &'a str,
+    level: &'a str,
 }
 
 impl<'a> Page<'a> {
@@ -187,9 +193,17 @@ impl<'a> Page<'a> {
                 self.class.name.to_ascii_lowercase()
             ));
         }
+        let is_consistent =
+            self.call
+                .store
+                .is_consistent(&self.class.name, self.tenant, id, self.level);
+        let is_told = self.metadata.is_consistent && self.class.is_replicated();
         Ok(SearchResult {
             properties: Some(self.properties(&self.class.name, object, self.picks)?),
-            metadata: Some(metadata(&self.metadata, id, object)),
+            metadata: Some(MetadataResult {
+                is_consistent: is_told.then_some(is_consistent),
+                ..metadata(&self.metadata, id, object)
+            }),
         })
     }
 

@@ -20,6 +20,8 @@ pub(in crate::sandbox::grpc) struct SearchRequest {
     pub(in crate::sandbox::grpc) collection: String,
     #[prost(string, tag = "10")]
     pub(in crate::sandbox::grpc) tenant: String,
+    #[prost(int32, optional, tag = "11")]
+    pub(in crate::sandbox::grpc) consistency_level: Option<i32>,
     #[prost(message, optional, tag = "20")]
     pub(in crate::sandbox::grpc) properties: Option<PropertiesRequest>,
     #[prost(message, optional, tag = "21")]
@@ -84,6 +86,8 @@ pub(in crate::sandbox::grpc) struct MetadataRequest {
     pub(in crate::sandbox::grpc) score: bool,
     #[prost(bool, tag = "8")]
     pub(in crate::sandbox::grpc) explain_score: bool,
+    #[prost(bool, tag = "9")]
+    pub(in crate::sandbox::grpc) is_consistent: bool,
     #[prost(string, repeated, tag = "10")]
     pub(in crate::sandbox::grpc) vectors: Vec<String>,
 }
@@ -132,6 +136,8 @@ pub(in crate::sandbox::grpc) struct MetadataResult {
     pub(in crate::sandbox::grpc) score_present: bool,
     #[prost(bool, tag = "14")]
     pub(in crate::sandbox::grpc) explain_score_present: bool,
+    #[prost(bool, optional, tag = "15")]
+    pub(in crate::sandbox::grpc) is_consistent: Option<bool>,
     #[prost(bytes = "vec", tag = "19")]
     pub(in crate::sandbox::grpc) vector_bytes: Vec<u8>,
     #[prost(bytes = "vec", tag = "20")]
