@@ -224,6 +224,11 @@ impl Error {
         )
     }
 
+    /// True if a retry may help and the request itself is not the cause.
+    pub(crate) fn is_unavailable(&self) -> bool {
+        self.is_transient() && self.reaction() != Reaction::Suspect
+    }
+
     /// True if the request timed out or its connection broke.
     pub fn is_time_out(&self) -> bool {
         matches!(self.0.reaction, Reaction::TimedOut { .. })

@@ -10,6 +10,7 @@
 //!
 //! The format version is 1.0, and 1.1 for a [`StreamedDocument`]; other versions are refused by name.
 
+mod assurance;
 mod ends;
 mod formats;
 mod header;
@@ -26,6 +27,7 @@ mod verify;
 mod wrong_class;
 
 pub use crate::pipe::{Selection, dimensions, is_tenant_name};
+pub(crate) use assurance::Assurance;
 pub use ends::sink::{ArchiveSink, Batch, SinkOptions};
 pub use ends::source::ArchiveSource;
 pub use formats::Format;

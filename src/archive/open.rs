@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::assurance::Assurance;
 use super::formats;
 use super::header::Header;
 use super::layout::foreign::{Foreign, Reading};
@@ -72,6 +73,11 @@ impl Opened {
 }
 
 impl Archive {
+    /// What the backup has shown about the replicas of its collection; `None` for one replica, and in older archives.
+    pub(crate) fn assurance(&self) -> Option<Assurance> {
+        Assurance::among(&self.trailer()?.notes)
+    }
+
     /// Opens and checks the archive at `path`, file or folder, which may be the address of an object store.
     pub fn open(path: &Path) -> Result<Self> {
         Archive::open_by(path, &storage::hurried())

@@ -35,7 +35,7 @@ pub struct Entry {
     pub cluster: String,
     /// False if it lacks objects that it should hold.
     pub is_complete: bool,
-    /// The user's tags.
+    /// The user's tags, and `replicas:unproven` or `replicas:not-compared` if the archive has that mark.
     pub tags: Vec<String>,
     /// The user's note.
     pub note: String,

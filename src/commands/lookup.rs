@@ -292,7 +292,11 @@ pub(super) async fn incarnation(
     let mut tries = policy.tries("check the collection");
     let mut is_said = false;
     loop {
-        match Incarnation::of(client, name, definition).await {
+        let look = async {
+            let seen = Incarnation::of(client, name, definition).await?;
+            client.check_node_urls(name).await.map(|()| seen)
+        };
+        match look.await {
             Ok(seen) => {
                 replicas::tell(session, client);
                 return Ok(seen);
@@ -308,7 +312,7 @@ pub(super) async fn incarnation(
     }
 }
 
-fn warn_waiting(session: &Session, error: &Error) {
+pub(super) fn warn_waiting(session: &Session, error: &Error) {
     let most = session.policy.patience.map(|patience| {
         let seconds = Duration::from_secs(patience.as_secs().max(1));
         format!(", at most {}", humantime::format_duration(seconds))

@@ -3,6 +3,7 @@
 //! `request` holds what the user has asked for, `run` carries it out, and `driver` is the life cycle of each job in it.
 //! `recorded` finds the request again for a resume. `released` keeps programs and jobs of earlier releases working.
 
+mod assurance;
 mod backup;
 mod backups;
 mod clear;
@@ -36,6 +37,7 @@ mod subset;
 mod target;
 mod tenants;
 mod verify;
+mod versions;
 
 pub use backup::{kept_after, put_beside_archive};
 pub use backups::{
@@ -54,6 +56,7 @@ pub use diff::{
     Change, Comparison, Counts, DiffRequest, Difference, End, EndTally, MAX_LISTED_PARTS, diff,
     verify_live,
 };
+pub(crate) use diff::{diff_clusters, verify_cluster};
 pub use health::health;
 pub use identity::as_source as state_at_source;
 pub(crate) use jobs::{

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use crate::error::{Error, Kind, Result};
 use crate::journal::Reached;
-use crate::weaviate::{Client, Connection, Role};
+use crate::weaviate::{Client, Connection, Replicas, Role};
 
 /// A server and how to talk to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Server {
     pub connection: Connection,
+    pub replicas: Replicas,
     /// Where the settings of the connection come from; a job records it.
     pub reached: Option<Reached>,
 }
@@ -19,13 +20,16 @@ impl Server {
     pub fn at(connection: &Connection) -> Self {
         Server {
             connection: connection.clone(),
+            replicas: Replicas::default(),
             reached: None,
         }
     }
 
     /// A new client for it.
     pub fn client(&self, role: Role) -> Result<Arc<Client>> {
-        Client::new(&self.connection, role).map(Arc::new)
+        Client::new(&self.connection, role)?
+            .with_replicas(&self.replicas)
+            .map(Arc::new)
     }
 }
 

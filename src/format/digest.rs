@@ -23,6 +23,8 @@ use crate::pipe::{Vector, Visit};
 pub struct Shape {
     names: Names,
     hints: HashMap<String, Hint>,
+    /// The only vector of a collection without an unnamed one. The server stores an unnamed vector under this name.
+    sole_vector: Option<String>,
 }
 
 impl Shape {
@@ -39,7 +41,19 @@ impl Shape {
         Ok(Arc::new(Shape {
             names: Names { own, others },
             hints,
+            sole_vector: None,
         }))
+    }
+
+    /// Like [`Shape::renamed`], for objects that are compared as a collection with this definition would store them.
+    pub(crate) fn stored(definition: &Definition, others: Renames) -> Result<Arc<Self>> {
+        let vectors = definition.vectors()?;
+        let is_sole = !vectors.has_legacy && vectors.named.len() == 1;
+        let mut shape = Shape::renamed(definition, others)?;
+        if let Some(shape) = Arc::get_mut(&mut shape) {
+            shape.sole_vector = vectors.named.into_iter().next().filter(|_| is_sole);
+        }
+        Ok(shape)
     }
 
     pub(super) fn hint(&self, property: &str) -> &Hint {
@@ -101,10 +115,11 @@ impl Digester {
         if bytes.is_empty() {
             return;
         }
+        let stored_as = name.or(self.shape.sole_vector.as_deref());
         let named = begin_member(
             &mut self.body,
-            if name.is_none() { b'v' } else { b'w' },
-            name.unwrap_or(""),
+            if stored_as.is_none() { b'v' } else { b'w' },
+            stored_as.unwrap_or(""),
         );
         self.body
             .extend_from_slice(&(dimensions as u64).to_le_bytes());

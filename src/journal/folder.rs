@@ -296,7 +296,15 @@ impl JobFolder {
     /// Deletes the journal of a finished job. Write the final state first. Summary, report and rejects remain.
     pub fn delete_journal(&self) -> Result<()> {
         durable::delete_folder(&self.file("journal"))?;
+        durable::delete_folder(&self.file("versions"))?;
         durable::delete_folder(&self.file("facts"))
+    }
+
+    /// The file for the versions of the objects of one collection. It is deleted with the journal.
+    pub(crate) fn versions_path(&self, member: crate::job::Member) -> Result<PathBuf> {
+        let folder = self.file("versions");
+        durable::create_folder(&folder)?;
+        Ok(folder.join(member.to_string()))
     }
 
     /// Fails with [`Kind::Exhausted`] if the file system is almost full. Call this before each group of batches.

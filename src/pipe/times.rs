@@ -33,6 +33,10 @@ impl Visit for Found {
         Ok(())
     }
 
+    fn needs_property(&self, _: &str) -> bool {
+        false
+    }
+
     fn needs_numbers(&self) -> bool {
         false
     }

@@ -155,6 +155,11 @@ impl Grpc {
         &self.address
     }
 
+    /// Makes later reads use a new connection.
+    pub fn reconnect(&self) {
+        self.reads.replace(self.reads.take().1);
+    }
+
     fn begin(&self, method: Method, message: Bytes, key: Option<String>) -> Pending {
         let (http, line) = self.line(method).take();
         let call = Call {

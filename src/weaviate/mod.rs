@@ -42,8 +42,9 @@ pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,
     without_references,
 };
-#[allow(unused_imports)]
 pub(crate) use replicas::options::{Consistency, Replicas};
+pub(crate) use replicas::spread::Effect;
+pub(crate) use replicas::state::Evidence;
 pub use write::reasons::{Reason, reason_of};
 pub use write::request::Requirements;
 pub use write::sink::CollectionSink;

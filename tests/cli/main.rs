@@ -31,6 +31,7 @@ mod proxies;
 mod questions;
 mod refusals;
 mod rejects;
+mod replicas;
 mod report;
 mod selections;
 mod stale_moves;

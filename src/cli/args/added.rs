@@ -7,7 +7,7 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use clap::{Args, Command, CommandFactory};
+use clap::{Args, Command, CommandFactory, ValueEnum};
 
 use super::{Cli, values};
 
@@ -18,6 +18,16 @@ const GROUPS: &[(&str, &str, Augment)] = &[
     ("col", "backup", VectorFlags::augment_args),
     ("col", "create", DefinitionFlags::augment_args),
     ("jobs", "resume", JobsResumeFlags::augment_args),
+    ("col", "backup", ReplicaFlags::augment_args),
+    ("col", "restore", ReplicaFlags::augment_args),
+    ("col", "clear", ReplicaFlags::augment_args),
+    ("col", "verify", ReplicaFlags::augment_args),
+    ("col", "copy", ReplicaFlags::augment_args),
+    ("col", "copy", TargetReplicaFlags::augment_args),
+    ("col", "diff", ReplicaFlags::augment_args),
+    ("col", "diff", TargetReplicaFlags::augment_args),
+    ("jobs", "resume", ReplicaFlags::augment_args),
+    ("jobs", "resume", TargetReplicaFlags::augment_args),
 ];
 
 #[derive(Args, Clone, Debug, Default)]
@@ -51,6 +61,33 @@ pub(crate) struct JobsResumeFlags {
     /// Do not ask before a restart, or before clearing a collection that the run has not reached yet
     #[arg(long, help_heading = "Resume")]
     pub force: bool,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+struct ReplicaFlags {
+    /// Address of one node of the cluster; name every node to prove that all replicas were read
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    node_url: Vec<String>,
+    /// What a read of a replicated collection must show [default: quorum]
+    #[arg(long, value_enum, value_name = "LEVEL")]
+    consistency: Option<ConsistencyLevel>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+struct TargetReplicaFlags {
+    /// Like --node-url, for the server of B
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    target_node_url: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum ConsistencyLevel {
+    /// Believe the replica that answers
+    One,
+    /// Compare the replicas; warn if nothing proves that every object was read
+    Quorum,
+    /// Like quorum, but exit with 3 without a proof
+    All,
 }
 
 /// The program's command with all added flags.

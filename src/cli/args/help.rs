@@ -55,7 +55,10 @@ const GROUPS: [(&str, &str); 14] = [
         "Tuning",
         "batch-size workers rate max-memory retry-for grace",
     ),
-    ("Clusters", "allow-degraded"),
+    (
+        "Clusters",
+        "node-url target-node-url consistency allow-degraded",
+    ),
     (
         "Monitoring",
         "report metrics-listen metrics-file on-success on-failure hook-timeout ping-url",

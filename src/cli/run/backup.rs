@@ -58,7 +58,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         resume_within: args.resume_within,
         fail_fast: args.fail_fast,
         parallel_collections: args.parallel_collections,
-        ..run.limits(&args.tuning, Limits::default())
+        ..run.limits(&args.tuning, Limits::default())?
     });
     let selector = serde_json::json!([args.names, args.all, args.exclude, args.with_references]);
     request.selector = Some(selector.to_string());

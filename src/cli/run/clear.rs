@@ -31,7 +31,7 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
         block_writes: args.block_writes,
         ..ClearOptions::new(name)
     };
-    let limits = run.limits(&args.tuning, Limits::default());
+    let limits = run.limits(&args.tuning, Limits::default())?;
     let mut request = Request::clear(names.into_iter().map(options)).limits(limits);
     request.is_forced = args.force;
     run.carry_out(&session, &ends, request).await

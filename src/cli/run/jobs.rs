@@ -247,7 +247,7 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
         return Err(Error::new(Kind::Usage, message)
             .with_hint("run `elysiactl col copy` again with --restart"));
     }
-    request.limits = run.limits(&args.tuning, request.limits.clone());
+    request.limits = run.limits(&args.tuning, request.limits.clone())?;
     request.limits.resume_within = added.resume_within.unwrap_or(request.limits.resume_within);
     // The first command has not confirmed what a restart deletes.
     request.is_forced = added.force || request.is_forced && recorded.is_trusted && !added.restart;
@@ -262,7 +262,7 @@ pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Re
     let options = commands::options_for_rejects(&session, &id, args.force_schema)?;
     let job = commands::state_of_job(&session.state, &id)?;
     let ends = reconnect_for(run, &Recorded::of_job(&session.state, &job)?)?;
-    let request = Request::restore(options).limits(run.limits(&args.tuning, Limits::default()));
+    let request = Request::restore(options).limits(run.limits(&args.tuning, Limits::default())?);
     run.carry_out(&session, &ends, request).await
 }
 

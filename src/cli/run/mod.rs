@@ -15,6 +15,7 @@ mod ends;
 mod jobs;
 mod monitor;
 mod pipes;
+mod replicas;
 mod request;
 mod restore;
 mod rows;

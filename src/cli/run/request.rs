@@ -76,7 +76,7 @@ impl Connections {
 
 impl Run {
     /// `limits` with those that are typed, set by variables, or recorded as flags.
-    pub(super) fn limits(&self, tuning: &TuningArgs, mut limits: Limits) -> Limits {
+    pub(super) fn limits(&self, tuning: &TuningArgs, mut limits: Limits) -> Result<Limits> {
         let (is_given, typed) = (|id| self.line.given(id).is_some(), tuning.tuning());
         limits.tuning.batch_size = typed.batch_size.or(limits.tuning.batch_size);
         limits.tuning.workers = typed.workers.or(limits.tuning.workers);
@@ -91,7 +91,9 @@ impl Run {
             limits.retry_for = tuning.patience();
         }
         limits.allow_degraded |= tuning.allow_degraded;
-        limits
+        limits.replicas = self.replicas(limits.replicas)?;
+        limits.target_node_urls = self.target_node_urls()?.unwrap_or(limits.target_node_urls);
+        Ok(limits)
     }
 
     /// Carries out a request that is typed.

@@ -96,7 +96,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     // The order in which the archives are named is no part of the job.
     commands::sort_by_path(&mut requests, |options| &options.archive)?;
     let mut request =
-        Request::restore(requests).limits(run.limits(&args.tuning, Limits::default()));
+        Request::restore(requests).limits(run.limits(&args.tuning, Limits::default())?);
     (request.is_forced, request.left_out) = (args.force, left_out);
     run.carry_out(&session, &ends, request).await
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::commands::assurance::check_provable;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::{BackupOptions, BlockedUntil};
 use crate::commands::obligations;
@@ -90,7 +91,8 @@ impl Backup<'_> {
         }
     }
 
-    /// Allows writes again after the collection was read. Returns why some may have been accepted before.
+    /// Allows writes again after the collection was read. Returns why some may have been accepted before, and what the
+    /// block has broken.
     pub(super) async fn end_block(&self) -> Result<Option<String>> {
         let Some(until) = self.request.block_writes else {
             return Ok(None);
@@ -98,7 +100,11 @@ impl Backup<'_> {
         let why = match READ.of(&self.folder.state()?)? {
             Some(why) => why,
             None => {
-                let why = self.unblocked_shard().await?.unwrap_or_default();
+                let found = [
+                    self.unblocked_shard().await?,
+                    self.write_block().damage().await?,
+                ];
+                let why = found.into_iter().flatten().collect::<Vec<_>>().join("; ");
                 self.folder.update_state(|state| READ.set(state, &why))?;
                 why
             }
@@ -180,6 +186,7 @@ pub(super) async fn describe(
             .with_kept("nothing was changed")
             .with_hint("stop the applications that write, and leave --block-writes out"));
     }
+    check_provable(session, client, &request.collection, "--block-writes").await?;
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
     let (client, name) = (client.clone(), request.collection.clone());

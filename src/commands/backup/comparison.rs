@@ -78,8 +78,7 @@ impl Backup<'_> {
             tenants: self.seen.to_activate.clone(),
             folder: self.folder.clone(),
         };
-        let connection = &self.server.connection;
-        verify_backup(self.session, archive, connection, since, to_activate).await
+        verify_backup(self.session, archive, &self.client, since, to_activate).await
     }
 
     /// After a re-creation every object is newer than the backup, so no loss could be detected.

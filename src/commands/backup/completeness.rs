@@ -1,7 +1,10 @@
 //! Checks that the archive holds every selected object that is older than the backup.
 
+use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 
+use crate::archive::Assurance;
+use crate::commands::assurance::ReplicaCheck;
 use crate::commands::backup::facts::{AtEnd, BackupFacts, Compared};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::{LACKING, READ_AGAIN};
@@ -21,20 +24,23 @@ use crate::weaviate::{ReadPlan, definitions_match};
 
 impl Backup<'_> {
     /// Counts again after everything is read, and returns the definition if it changed.
-    pub(super) async fn look_again(&self) -> Result<AtEnd> {
+    pub(super) async fn look_again(&self, job: &Job, facts: &BackupFacts) -> Result<AtEnd> {
         let name = &self.request.collection;
         let found = lookup::find(self.session, &self.client, name).await?;
         replicas::keep(self.session, &self.client, &self.folder)?;
         self.check_identity().await?;
         let active: Vec<Tenant> = self.seen.active().cloned().collect();
         let counted = self.client.count_in(name, &active).await?;
+        let uncounted = UNCOUNTED.of(&self.folder.state()?)?.unwrap_or(0);
+        let is_still = uncounted == 0 && facts.created()?.counted == counted;
+        self.judge_reading(is_still.then_some(counted), self.objects_read(job))?;
         let at_start = self.definition_at_start()?;
         let now = self.request.subset.narrow(found.definition)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
         let (aliases, unlisted_aliases) = list_aliases(&self.client, name).await?;
         Ok(AtEnd {
             counted,
-            uncounted: UNCOUNTED.of(&self.folder.state()?)?.unwrap_or(0),
+            uncounted,
             definition: is_changed.then_some(now),
             aliases,
             unlisted_aliases,
@@ -66,20 +72,23 @@ impl Backup<'_> {
     /// a loss; all other differences are changes during the backup.
     pub(super) async fn compare_ids(&self, job: &Job, facts: &BackupFacts) -> Result<Compared> {
         let at_end = facts.at_end()?;
-        // What earlier runs did not select is not known, so a resumed job compares the ids.
-        let unselected = self.unselected.load(Ordering::Relaxed);
         let counts = [
-            job.tally.accepted + job.tally.rejected - self.activated_objects(job) + unselected,
+            self.objects_read(job),
             facts.created()?.counted,
             at_end.counted,
         ];
         let is_complete = at_end.uncounted == 0 && counts.iter().all(|count| *count == counts[0]);
-        if self.request.schema_only || is_complete {
+        let (name, record) = (&self.request.collection, self.assurance());
+        let is_open = self.client.replication(name).is_some() && record.get()?.is_none();
+        if self.request.schema_only || is_complete && !is_open {
             return Ok(Compared::default());
         }
         let has_changed = counts[1] != counts[2] || !self.selection.selects_objects();
         self.session.reporter.event(&Event::Stage {
             doing: match has_changed {
+                _ if is_open => {
+                    "compare ids, because the counts do not prove that the replica was complete"
+                }
                 true => "compare ids, because the collection changed while it was read",
                 false => "compare ids, because an earlier run read some of the objects",
             },
@@ -91,7 +100,7 @@ impl Backup<'_> {
             true => &self.seen.counts[..],
             false => &[],
         };
-        let source = self.source(self.seen.chosen.clone(), ReadPlan::KeysOverRest, counts);
+        let source = || self.source(self.seen.chosen.clone(), ReadPlan::KeysOverRest, counts);
         let rejects = reconcile::read_rejected(&self.folder, 0)?;
         let policy = self.session.context().policy;
         let started = self.started_on_server()?;
@@ -99,17 +108,51 @@ impl Backup<'_> {
             started,
             is_filtered: !self.selection.filters.is_empty(),
         };
-        let compared = reconcile::compare(&policy, &source, &archive, &rejects, since);
-        let (census, listed) = compared.await?;
-        self.ask_for_another_reading(census.lost)?;
-        let unlisted = self.unlisted(at_end.counted, listed).await?;
-        Ok(Compared { census, unlisted })
+        if !is_open {
+            let (census, listed) =
+                reconcile::compare(&policy, &source(), &archive, &rejects, since).await?;
+            self.ask_for_another_reading(census.lost)?;
+            let unlisted = self.unlisted(at_end.counted, listed).await?;
+            return Ok(Compared { census, unlisted });
+        }
+        let (waiting, active) = (policy.apart(), self.seen.active().cloned().collect());
+        let mut check = ReplicaCheck::new(self.session, &waiting, &self.client, name, active);
+        if facts.created()?.counted != at_end.counted || !self.client.counts_majority() {
+            check.await_repairs().await?;
+        }
+        loop {
+            check.begin().await?;
+            let (census, _) =
+                reconcile::compare(&policy, &source(), &archive, &rejects, since).await?;
+            if let ControlFlow::Break(assurance) = check.end().await? {
+                self.ask_for_another_reading(census.lost)?;
+                record.set(assurance.map(|it| {
+                    if census.lost == 0 {
+                        it
+                    } else {
+                        Assurance::Unproven
+                    }
+                }))?;
+                return Ok(Compared {
+                    census,
+                    unlisted: 0,
+                });
+            }
+        }
+    }
+
+    /// The number of objects that were read in active tenants, selected or not. What earlier runs did not select is not
+    /// known, so a resumed job compares the ids.
+    fn objects_read(&self, job: &Job) -> u64 {
+        let unselected = self.unselected.load(Ordering::Relaxed);
+        job.tally.accepted + job.tally.rejected - self.activated_objects(job) + unselected
     }
 
     /// The number of objects that the server counts but does not list. Not known for activated tenants, nor if only some
-    /// objects are selected.
+    /// objects are selected. Replicas have their own check.
     async fn unlisted(&self, counted: u64, listed: u64) -> Result<u64> {
-        if !self.seen.to_activate.is_empty() || self.selection.selects_objects() {
+        let is_checked = self.client.checks_replicas(&self.request.collection);
+        if is_checked || !self.seen.to_activate.is_empty() || self.selection.selects_objects() {
             return Ok(0);
         }
         let active: Vec<Tenant> = self.seen.active().cloned().collect();
@@ -124,7 +167,7 @@ impl Backup<'_> {
 
     /// Objects that were missing temporarily, for example because a node was down, are found when everything is read
     /// again. If objects are missing a second time, the archive records their number.
-    fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
+    pub(super) fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
         // What was sent to a pipe cannot be taken back.
         if lost == 0 || self.request.delivery.is_some() || READ_AGAIN.is_in(&self.state) {
             return Ok(());

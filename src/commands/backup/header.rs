@@ -132,11 +132,15 @@ impl Backup<'_> {
     fn ending(&self, job: &Job, facts: &BackupFacts, census: Option<Census>) -> Result<Ending> {
         let at_end = facts.at_end()?;
         let mut doubts = Vec::new();
+        let assurance = self.assurance().get()?.map(|it| it.to_string());
         if census.is_some() {
             doubts.extend(unlisted_objects(facts.compared()?));
+            doubts.extend(self.missing_proof()?);
             replicas::note(&self.folder, &mut doubts)?;
         }
         let census = census.unwrap_or_default();
+        let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
+        notes.extend(assurance);
         let (tenants, other_tenants) = self.seen.archived_tenants();
         Ok(Ending {
             // The clock may have been set back during the backup.
@@ -146,7 +150,7 @@ impl Backup<'_> {
             other_tenants,
             aliases: at_end.aliases.clone(),
             definition_at_end: at_end.definition.clone(),
-            notes: notes(job, facts, census, !self.selection.filters.is_empty()),
+            notes,
             lost: census.lost,
             doubts,
             is_edited: false,

@@ -10,7 +10,6 @@ use crate::commands::backup::{BackupOptions, archive_name};
 use crate::commands::backups::record;
 use crate::commands::identity::Guard;
 use crate::commands::obligations;
-use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::session::report;
 use crate::commands::session::report::Account;
@@ -27,7 +26,6 @@ use crate::weaviate::{Client, CollectionSource, ReadPlan};
 pub(super) struct Backup<'a> {
     pub(super) session: &'a Session,
     pub(super) request: BackupOptions,
-    pub(super) server: &'a Server,
     pub(super) client: Arc<Client>,
     pub(super) seen: Seen,
     pub(super) selection: Selection,

@@ -11,6 +11,7 @@ mod job;
 mod lease;
 mod next_backup;
 mod plan;
+mod replicas;
 mod request;
 mod stream;
 mod verb;
@@ -95,7 +96,6 @@ pub(super) fn back_up<'a>(
     let operation = move |follow| {
         Ok::<_, Error>(BackupOperation {
             session: driver.session,
-            server,
             request,
             client: server.client(Role::Source)?,
             storage: storage.clone(),
@@ -141,7 +141,6 @@ enum Sequel {
 
 struct BackupOperation<'a> {
     session: &'a Session,
-    server: &'a Server,
     request: &'a BackupOptions,
     client: Arc<Client>,
     storage: Arc<dyn Storage>,
@@ -323,7 +322,6 @@ impl Operation for BackupOperation<'_> {
             state: claimed.state.clone(),
             resumed: RESUMED.of(&claimed.state)?.unwrap_or(0),
             request: request.clone(),
-            server: self.server,
             client,
             seen: plan.seen,
             selection: plan.selection,

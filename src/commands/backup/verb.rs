@@ -40,6 +40,7 @@ impl Verb for Backup<'_> {
     async fn run(&self, stage: Stage, job: &Job, mut facts: BackupFacts) -> Result<BackupFacts> {
         match stage {
             Stage::Create => {
+                self.heal_replicas().await?;
                 if self.request.block_writes.is_some() {
                     self.write_block()
                         .warn_of_other_block(&self.session.context().policy)
@@ -55,7 +56,7 @@ impl Verb for Backup<'_> {
                 }
                 facts.create(created);
             }
-            Stage::LookAgain => facts.end(self.look_again().await?),
+            Stage::LookAgain => facts.end(self.look_again(job, &facts).await?),
             Stage::Seal => self.seal(job, &facts, None)?,
             Stage::Compare => {
                 facts.compare(self.compare_ids(job, &facts).await?);
@@ -73,6 +74,7 @@ impl Verb for Backup<'_> {
         replicas::keep(self.session, &self.client, &self.folder)?;
         // Another run may have created the archive.
         self.block_writes().await?;
+        self.begin_reading(job)?;
         let tenants = if !self.request.schema_only {
             self.seen.chosen.clone()
         } else {
@@ -109,6 +111,7 @@ impl Verb for Backup<'_> {
 
         let left_out: Vec<String> = [
             unlisted_objects(compared),
+            self.missing_proof()?,
             self.offloaded(),
             self.request
                 .subset
@@ -122,6 +125,7 @@ impl Verb for Backup<'_> {
             && unlisted_aliases(facts).is_none()
             && facts.at_end()?.interrupted.is_none();
         notes.extend(left_out);
+        notes.extend(self.assurance().sentence()?);
         let mut verdict = match (compared.census.lost, is_whole) {
             (0, true) => Verdict::Complete,
             (0, false) => Verdict::Incomplete,

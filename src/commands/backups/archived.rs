@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::archive::{Archive, Contents, tenants_hash};
+use crate::archive::{Archive, Assurance, Contents, tenants_hash};
 use crate::catalog::{Entry, Verification};
 use crate::error::Result;
 use crate::storage::Storage;
@@ -69,6 +69,7 @@ impl Archived {
 pub(super) fn entry(archive: &Archive) -> Entry {
     let (header, (_, name)) = (archive.header(), archive.place());
     let options = &header.options;
+    let mark = archive.assurance().and_then(Assurance::tag);
     Entry {
         // Only tests write archives without a job.
         id: match options.job.as_str() {
@@ -89,7 +90,12 @@ pub(super) fn entry(archive: &Archive) -> Entry {
         selection: selection(archive),
         cluster: options.cluster.clone(),
         is_complete: archive.is_complete(),
-        tags: options.tags.clone(),
+        tags: options
+            .tags
+            .iter()
+            .cloned()
+            .chain(mark.map(str::to_owned))
+            .collect(),
         note: options.note.clone(),
         weaviate_version: header.weaviate_version.clone(),
         seal: archive.hash().to_owned(),

@@ -5,6 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::archive::Archive;
+use crate::commands::assurance::ReadCounts;
+use crate::commands::obligations::blocked_writes::is_block;
 use crate::commands::obligations::definition;
 use crate::commands::reconcile;
 use crate::commands::tenants::activation::ActivatingSource;
@@ -76,15 +78,31 @@ impl ArchivedCopy {
         };
         let plan = ReadPlan::PropertiesOverRest;
         let source = CollectionSource::new(client.clone(), name.clone(), all.clone(), plan);
-        let (client, folder) = (client.clone(), folder.clone());
-        let source =
-            ActivatingSource::new(source, client, folder, name.clone(), &all, &to_activate);
-        let archive = Archive::open_by(Path::new(&self.path), &self.policy)?;
-        let unarchived = reconcile::unarchived(&self.policy, &source, &archive).await?;
-        match unarchived.count {
-            0 => Ok(()),
-            count => Err(changed_since_backup(count, &self.path)),
+        let source = ActivatingSource::new(
+            source,
+            client.clone(),
+            folder.clone(),
+            name.clone(),
+            &all,
+            &to_activate,
+        );
+        if client.checks_replicas(name) && folder.obligations()?.iter().any(is_block) {
+            let shards = client.shard_states(name).await?;
+            if !shards.iter().any(|shard| shard.status.accepts_writes()) {
+                client.note_blocked(name);
+            }
         }
+        let archive = Archive::open_by(Path::new(&self.path), &self.policy)?;
+        let active = all.iter().filter(|tenant| !to_activate.contains(tenant));
+        let mut counts = ReadCounts::new(&self.policy, client, name, active.cloned().collect());
+        counts.begin().await?;
+        let unarchived = reconcile::unarchived(&self.policy, &source, &archive).await?;
+        if unarchived.count > 0 {
+            return Err(changed_since_backup(unarchived.count, &self.path));
+        }
+        counts.require_proof().await.map_err(|error| {
+            error.with_kept(format!("nothing was deleted; the archive is {}", self.path))
+        })
     }
 
     /// Records the archive for a run that resumes the job.

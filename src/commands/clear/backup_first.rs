@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use crate::archive::{Archive, Format};
+use crate::archive::{Archive, Assurance, Format};
+use crate::commands::assurance::check_provable;
 use crate::commands::backup::{Follow, back_up, check_destination};
 use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup};
 use crate::commands::clear::plan::ClearPlan;
@@ -30,6 +31,7 @@ pub(super) async fn save(
     destination: &Path,
 ) -> Result<ArchivedCopy> {
     let (session, wanted) = (driver.session, backup_request(request, destination)?);
+    check_provable(session, &plan.client, &request.collection, "--backup-to").await?;
     let storage = wanted.storage(session).map_err(unsaved)?;
     let outcome = back_up(driver, server, &wanted, storage, Follow::Always).await;
     let outcome = outcome.map_err(unsaved)?;
@@ -43,6 +45,15 @@ pub(super) async fn save(
     let path = archive.display().to_string();
     let policy = session.context().policy;
     let opened = Archive::open_by(archive, &policy)?;
+    if opened.assurance().is_some_and(|it| it != Assurance::Proven) {
+        let error = Error::new(
+            Kind::Difference,
+            format!("it is not proven that {path} has the objects of all replicas"),
+        );
+        return Err(unsaved(error.with_hint(
+            "stop all writes to the collection, or pass the address of each node with --node-url",
+        )));
+    }
     let mut last_update = reconcile::last_update(&policy, &opened).await?;
     if outcome.unarchived > 0 {
         // Tenants that were activated for the backup are inactive again, and cannot be compared.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::commands::assurance;
 use crate::commands::clear::facts::{Check, ClearFacts, Left, Stage};
 use crate::commands::clear::plan::MAX_ACTIVATED;
 use crate::commands::clear::recreate::Recreation;
@@ -153,6 +154,7 @@ impl Clear<'_> {
             let began = began(&self.folder.state()?)?;
             // Over REST: gRPC may lead to a stale copy that shows other objects.
             let source = self.source(facts, ReadPlan::KeysOverRest);
+            self.wait_for_replicas(facts).await?;
             let times = (began, self.updated_until);
             let remains = reconcile::remains(&policy, &self.client, name, &source, times);
             let remains = remains.await?;
@@ -160,6 +162,13 @@ impl Clear<'_> {
             left.unread = remains.unread;
         }
         Ok(left)
+    }
+
+    /// Waits while the replica that answers lacks objects, because those would neither be deleted nor reported.
+    async fn wait_for_replicas(&self, facts: &ClearFacts) -> Result<()> {
+        let source = self.source(facts, ReadPlan::KeysOverRest);
+        let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
+        assurance::list_until_settled(self.session, &self.client, name, tenants, &source).await
     }
 
     /// The tenants whose objects are deleted by id, including those activated for it.

@@ -1,6 +1,7 @@
 //! Repeats the result of a finished copy if neither end has changed since then.
 
 use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::expiry::alive;
 use crate::commands::copy::looked::Looked;
 use crate::commands::identity::{as_source, check_address};
 use crate::commands::session::notes::began;
@@ -86,9 +87,11 @@ async fn count_differences(session: &Session, looked: &Looked, state: &State) ->
         (&ends.target, made),
         (&active, looked.renames.clone()),
     )?;
+    let began = began(state)?;
+    let selection = alive(looked.selection.clone(), &ends.found.definition, began)?;
     let comparison = Comparison {
-        began: began(state)?,
-        ..comparison
+        began,
+        ..comparison.only(&selection)
     };
     Ok(comparison.count().await?.total())
 }

@@ -1,10 +1,8 @@
 //! Compares source and target after a copy, because applications may have written to the source in the meantime.
 //!
-//! The ids of both ends are read in key order and merged in constant memory. An object whose update time by the source's
-//! clock is not before the start of the copy is read from both ends and compared. Clocks of different servers are never
+//! The ids of both ends are read in key order and merged in constant memory. An object whose update time in the source is
+//! not that of the version that was copied is read from both ends and compared. Times of different servers are never
 //! compared.
-
-mod versions;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -16,22 +14,19 @@ use crate::commands::key_merge::{KeyMerge, Pair};
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
 use crate::commands::target::{Content, ContentHasher};
+use crate::commands::versions::{Version, VersionReader, Versions};
 use crate::error::{Reaction, Result};
 use crate::format::Shape;
 use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, Renames, Tenant, Times};
 use crate::pipe::{Page, Reject, Selection};
 use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted};
-use versions::UNCERTAIN;
-pub(super) use versions::Versions;
+use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted, with_names};
 
 /// The clocks of the nodes of one server may differ by this, in milliseconds.
 pub(super) const SKEW: i64 = 60_000;
 /// The number of differences that are handled together.
 pub(super) const GROUP: usize = 500;
-/// The maximum number of equal objects in a group.
-const MAX_EQUAL: usize = 10_000;
 
 /// How an object differs between source and target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,15 +60,19 @@ pub(super) struct Changes {
     pub deleted_tenants: u64,
     /// Properties that were added to the source and that the target lacks.
     pub new_properties: u64,
+    /// Objects that a replica did not list at first, and that were copied afterwards. They are missing in neither end.
+    #[serde(default)]
+    pub copied_late: u64,
 }
 
 impl Changes {
     /// True if the target lacks nothing of the source.
     pub fn are_none(&self) -> bool {
-        let gone = self.gone;
+        let (gone, copied_late) = (self.gone, self.copied_late);
         *self
             == Changes {
                 gone,
+                copied_late,
                 ..Changes::default()
             }
     }
@@ -157,6 +156,12 @@ impl End {
     }
 }
 
+/// The shape of the source's objects once they are written to a target with this definition, whose types and vectors may
+/// differ.
+pub(super) fn written_shape(target: &Definition, renames: &Renames) -> Result<Arc<Shape>> {
+    Shape::stored(&with_names(target, &renames.reversed())?, renames.clone())
+}
+
 /// A comparison of source and target.
 pub(super) struct Comparison {
     pub policy: Policy,
@@ -168,10 +173,9 @@ pub(super) struct Comparison {
     pub rejected: BTreeSet<Key>,
     /// Properties that are not copied.
     pub hidden: BTreeSet<String>,
-    /// Objects that need no comparison as long as the source has the same version.
-    pub copied: Versions,
-    /// True to return equal objects, too.
-    pub shows_equal: bool,
+    /// The versions that the target has; other objects are compared by their contents. `None` compares those that were
+    /// updated since the start of the copy.
+    pub copied: Option<Arc<Versions>>,
     /// True if only objects that match a filter are copied.
     pub is_filtered: bool,
 }
@@ -190,7 +194,7 @@ impl Comparison {
             false => BTreeSet::new(),
         };
         let selection = request.subset.selection(definition)?;
-        let shape = Shape::renamed(definition, renames)?;
+        let shape = written_shape(made, &renames)?;
         let one = (&request.collection, definition);
         let two = (&request.name, made);
         Ok(Comparison {
@@ -200,10 +204,18 @@ impl Comparison {
             began: 0,
             rejected: BTreeSet::new(),
             hidden,
-            copied: Versions::none(),
-            shows_equal: false,
+            copied: None,
             is_filtered: !selection.filters.is_empty(),
         })
+    }
+
+    /// Compares only this part of the source.
+    pub fn only(self, selection: &Selection) -> Self {
+        Comparison {
+            source: self.source.only(selection),
+            is_filtered: !selection.filters.is_empty(),
+            ..self
+        }
     }
 
     /// Counts the differences.
@@ -250,6 +262,7 @@ impl Comparison {
         Differences {
             of: self,
             keys: KeyMerge::new(source, target),
+            copied: self.copied.as_ref().map(|it| it.between(None, None)),
         }
     }
 
@@ -297,13 +310,13 @@ impl Comparison {
         for key in keys {
             let Some(content) = ours.get(key) else {
                 // It was deleted from the source in this moment.
-                found.equal.push((key.clone(), UNCERTAIN));
+                found.equal.push((key.clone(), i64::MAX));
                 continue;
             };
-            match theirs.get(key).is_some_and(|theirs| theirs.equals(content)) {
-                true if self.shows_equal => found.equal.push((key.clone(), content.times.updated)),
-                true => {}
-                false => found.changed.push((key.clone(), Change::Changed)),
+            if theirs.get(key).is_some_and(|theirs| theirs.equals(content)) {
+                found.equal.push((key.clone(), content.times.updated));
+            } else {
+                found.changed.push((key.clone(), Change::Changed));
             }
         }
         Ok(())
@@ -336,14 +349,9 @@ type Contents = HashMap<Key, Content>;
 pub(super) struct Found {
     /// The differences, sorted by key within each kind.
     pub changed: Vec<(Key, Change)>,
-    /// Equal objects with their update times in the source, if wanted.
+    /// Objects whose contents were compared and are equal, with their update times in the source. The time is the
+    /// largest possible one if the source no longer has the object.
     pub equal: Vec<(Key, i64)>,
-}
-
-impl Found {
-    fn is_empty(&self) -> bool {
-        self.changed.is_empty() && self.equal.is_empty()
-    }
 }
 
 /// The differences between source and target, in groups.
@@ -351,15 +359,23 @@ pub(super) struct Differences<'a> {
     of: &'a Comparison,
     /// Source and target.
     keys: KeyMerge<InOrder<'a, CollectionSource>, InOrder<'a, CollectionSource>>,
+    copied: Option<VersionReader<'a>>,
 }
 
 impl Differences<'_> {
+    fn is_copied(&mut self, key: &Key, times: Times) -> Result<bool> {
+        Ok(match &mut self.copied {
+            Some(copied) => copied.of(key)? == Some(Version::Updated(times.updated)),
+            None => times.updated < self.of.began - SKEW,
+        })
+    }
+
     /// The next group; `None` at the end. A group may have no differences.
     pub async fn next(&mut self) -> Result<Option<Found>> {
         let (mut found, mut doubtful) = (Found::default(), Vec::new());
-        while found.changed.len() + doubtful.len() < GROUP && found.equal.len() < MAX_EQUAL {
+        while found.changed.len() + doubtful.len() < GROUP {
             let Some((key, pair)) = self.keys.next().await? else {
-                if found.is_empty() && doubtful.is_empty() {
+                if found.changed.is_empty() && doubtful.is_empty() {
                     return Ok(None);
                 }
                 break;
@@ -368,15 +384,7 @@ impl Differences<'_> {
                 Pair::Second(_) => found.changed.push((key, Change::Removed)),
                 _ if self.of.rejected.contains(&key) => {}
                 Pair::First(times) => found.changed.push((key, self.of.judge(times))),
-                Pair::Both(times, _)
-                    if times.updated >= self.of.began - SKEW
-                        && !self.of.copied.has(&key, times.updated) =>
-                {
-                    doubtful.push(key);
-                }
-                Pair::Both(times, _) if self.of.shows_equal => {
-                    found.equal.push((key, times.updated));
-                }
+                Pair::Both(times, _) if !self.is_copied(&key, times)? => doubtful.push(key),
                 Pair::Both(..) => {}
             }
         }

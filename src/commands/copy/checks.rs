@@ -2,18 +2,21 @@
 //! differences between both ends after it.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
 
+use crate::commands::assurance::ReplicaCheck;
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::member::Member;
+use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::request::CATCH_UP;
-use crate::commands::diff::{CopiedPart, End, verify_copy};
+use crate::commands::diff::{CopiedPart, verify_copy};
 use crate::commands::identity::replicas;
 use crate::commands::reconcile;
 use crate::commands::target::{FoundConflicts, refuse_conflicts};
 use crate::commands::tenants::activation::TenantsToActivate;
 use crate::commands::verify::stage::{self, Verification};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::job::Job;
 use crate::model::{Key, Tenant};
@@ -67,11 +70,7 @@ impl Member<'_> {
         let followed = facts.followed_tenants();
         let tenants = self.source_tenants(facts, &followed).await?;
         let now = self.definitions().await?;
-        let comparison = Comparison {
-            rejected: self.rejected(facts)?,
-            ..self.comparison(&now, &tenants.active)?
-        };
-        let mut changes = comparison.count().await?;
+        let mut changes = self.count_changes(facts, &now, &tenants.active).await?;
         changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
         self.target.count_what_is_left().await?;
         if self.request.merge && !CATCH_UP.is_in(&self.target.folder.state()?) {
@@ -84,9 +83,57 @@ impl Member<'_> {
         changes.uncounted = self.uncounted()?;
         tenants.count_in(&mut changes);
         if facts.caught_up().is_none() {
-            changes.gone = self.gone(&comparison.rejected).await?;
+            changes.gone = self.gone(&self.rejected(facts)?).await?;
         }
         Ok(changes)
+    }
+
+    /// Counts the objects that differ. Waits while a replica of the source is stale, and copies once what it had not
+    /// listed.
+    async fn count_changes(
+        &self,
+        facts: &MemberFacts,
+        now: &Definitions,
+        tenants: &[Tenant],
+    ) -> Result<Changes> {
+        let versions = Arc::new(self.versions()?);
+        if now.has_other_vectors_than(&self.source_definition)? {
+            versions.clear()?;
+        }
+        let comparison = || {
+            Ok::<_, Error>(Comparison {
+                rejected: self.rejected(facts)?,
+                copied: Some(versions.clone()),
+                ..self.comparison(now, tenants)?
+            })
+        };
+        let (name, policy) = (
+            &self.request.collection,
+            self.session.context().policy.apart(),
+        );
+        let mut check =
+            ReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec());
+        if !self.source.counts_majority() {
+            check.await_repairs().await?;
+        }
+        let mut may_copy =
+            self.source.checks_replicas(name) && !self.alias_leads_to_target().await?;
+        let mut copied_late = 0;
+        loop {
+            check.begin().await?;
+            let changes = comparison()?.count().await?;
+            let ControlFlow::Break(assurance) = check.end().await? else {
+                continue;
+            };
+            if changes.added + changes.lost == 0 || !std::mem::take(&mut may_copy) {
+                self.assurance().set(assurance)?;
+                return Ok(Changes {
+                    copied_late,
+                    ..changes
+                });
+            }
+            copied_late = self.copy_missing(now, comparison()?).await?;
+        }
     }
 
     /// The number of rejected objects that were deleted from the source. If there are many, they are not looked up.
@@ -106,10 +153,6 @@ impl Member<'_> {
 
     /// Compares every object.
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
-        let end = |connection, name: &crate::model::CollectionName| End::Collection {
-            connection: Box::new(Clone::clone(connection)),
-            name: name.clone(),
-        };
         let tenants = match self.source_definition.has_tenants()? {
             true => Some(self.copied(facts)?.into_iter().collect()),
             false => None,
@@ -119,8 +162,10 @@ impl Member<'_> {
             false => Vec::new(),
         };
         let part = CopiedPart {
-            source: end(&self.source_server.connection, &self.request.collection),
-            target: end(&self.target_server.connection, &self.request.name),
+            source: &self.source,
+            source_name: &self.request.collection,
+            target: &self.target.client,
+            target_name: &self.request.name,
             selection: Selection {
                 tenants,
                 without_vectors: self.request.skip_vectors,

@@ -24,6 +24,8 @@ pub(super) enum Stage {
     CreateTenants,
     /// With `--ids` and tenants: count the ids that any tenant of the source has.
     FindIds,
+    /// For a replicated target: make the written objects reach every replica.
+    CheckReplicas,
     /// With `--catch-up`: copy what was changed in the source in the meantime.
     CatchUp,
     /// Compare the ids of both ends, and the objects that changed in the source in the meantime.
@@ -47,6 +49,7 @@ impl engine::Stage for Stage {
             Stage::CheckConflicts => "check conflicts",
             Stage::CreateTenants => "create tenants",
             Stage::FindIds => "find ids",
+            Stage::CheckReplicas => "check replicas",
             Stage::CatchUp => "catch up",
             Stage::Compare => "compare",
             Stage::Verify => "verify",
@@ -179,6 +182,9 @@ pub(super) struct Settled {
     pub aliases: Aliases,
     /// Why the aliases of the source could not be listed.
     pub unlisted: Option<String>,
+    /// The number of objects that were left out because they had expired.
+    #[serde(default)]
+    pub expired: u64,
 }
 
 impl MemberFacts {

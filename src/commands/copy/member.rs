@@ -4,28 +4,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::changes::{Comparison, SKEW, written_shape};
+use crate::commands::copy::expiry::Expiry;
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
 use crate::commands::copy::request::{ALIAS, COPIES_ALIASES, is_reshaped};
-use crate::commands::copy::source::WrittenObjects;
+use crate::commands::copy::source::{RecordedObjects, WrittenObjects};
 use crate::commands::identity::Guard;
-use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::source::{Seen, list_aliases};
 use crate::commands::target::{
     Additions, ConflictSink, ContentHasher, ExistingObjects, Target, lost_blobs,
 };
 use crate::commands::tenants::activation::{ActivatingSource, UNCOUNTED};
+use crate::commands::versions::Versions;
 use crate::commands::{lookup, obligations, reconcile};
 use crate::count::counted;
-use crate::error::Result;
-use crate::format::Shape;
+use crate::error::{Error, Result};
 use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
     Client, Collection, CollectionSink, CollectionSource, ReadPlan, ReferenceSink, Requirements,
-    TenantState, version_numbers, with_names, with_properties,
+    TenantState, dropped_vectors, version_numbers, with_names, with_properties,
 };
 
 /// The current definitions of both ends. Applications may add properties to the source during a copy.
@@ -34,14 +34,20 @@ pub(super) struct Definitions {
     pub target: Definition,
 }
 
+impl Definitions {
+    /// True if the source has other vectors than before. Dropping one changes objects without a new update time.
+    pub fn has_other_vectors_than(&self, before: &Definition) -> Result<bool> {
+        let names = |it: &Definition| Ok::<_, Error>((it.vectors()?.named, dropped_vectors(it)?));
+        Ok(names(&self.source)? != names(before)?)
+    }
+}
+
 /// One collection of a running copy.
 pub(super) struct Member<'a> {
     /// Its number in the group.
     pub number: job::Member,
     pub session: &'a Session,
     pub request: CopyOptions,
-    pub source_server: &'a Server,
-    pub target_server: &'a Server,
     pub source: Arc<Client>,
     /// The version of the source's server.
     pub source_version: String,
@@ -218,7 +224,7 @@ impl Member<'_> {
         &self,
         job: &Job,
         facts: &MemberFacts,
-    ) -> Result<(ActivatingSource, ConflictSink)> {
+    ) -> Result<(RecordedObjects, ConflictSink)> {
         let target = &self.target;
         if self.request.merge
             && let Collection::Found(found) = target.client.collection(&target.name).await?
@@ -243,13 +249,23 @@ impl Member<'_> {
             false => sink.beginning_with(self.expected().unwrap_or(u64::MAX)),
         };
         let sink = target.resolving(sink, self.existing_objects(facts)?);
+        let source = RecordedObjects {
+            source,
+            versions: self.versions()?,
+            started: self.began - SKEW,
+        };
         Ok((source, sink))
     }
 
+    /// The versions of the source's objects that the target has.
+    pub fn versions(&self) -> Result<Versions> {
+        Versions::open(&self.target.folder.versions_path(self.number)?)
+    }
+
     fn existing_objects(&self, facts: &MemberFacts) -> Result<ExistingObjects> {
-        let shape = Shape::renamed(&self.source_definition, self.renames.clone())?;
-        let ours = ContentHasher::without(shape, self.source_definition.reference_names()?);
         let made = &facts.created()?.made.definition;
+        let shape = written_shape(made, &self.renames)?;
+        let ours = ContentHasher::without(shape, self.source_definition.reference_names()?);
         ExistingObjects::of(&self.target, made, ours, !self.request.skip_vectors)
     }
 
@@ -297,7 +313,8 @@ impl Member<'_> {
             (&self.source, &now.source),
             (&self.target.client, &now.target),
             (tenants, self.renames.clone()),
-        )?;
+        )?
+        .only(&self.selection);
         Ok(Comparison {
             source: comparison.source.among(self.seen.count),
             began: self.began,
@@ -324,7 +341,25 @@ impl Member<'_> {
         Ok(Settled {
             aliases: self.target.settle(made, tenants, &aliases, version).await?,
             unlisted,
+            expired: self.count_expired(facts).await?,
         })
+    }
+
+    /// The number of selected objects in active tenants that were left out because they had expired.
+    async fn count_expired(&self, facts: &MemberFacts) -> Result<u64> {
+        let Some(expiry) = Expiry::at(self.began, &self.source_definition)? else {
+            return Ok(0);
+        };
+        let selection = expiry.expired(self.request.subset.selection(&self.source_definition)?)?;
+        let tenants = self
+            .source_tenants(facts, &facts.followed_tenants())
+            .await?
+            .active;
+        let (client, name) = (self.source.clone(), self.request.collection.clone());
+        let source = CollectionSource::new(client, name, tenants, ReadPlan::PropertiesOverRest)
+            .only(selection);
+        let (count, _) = reconcile::count(&self.session.context().policy, &source, 0).await?;
+        Ok(count)
     }
 
     /// Deactivates tenants of the source and allows writes again, whether the job succeeded or not. What fails now stays

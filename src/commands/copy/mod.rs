@@ -5,11 +5,13 @@ mod cancel;
 mod changes;
 mod checks;
 mod earlier;
+mod expiry;
 mod facts;
 mod looked;
 mod member;
 mod migration;
 mod plan;
+mod replicas;
 mod report;
 mod request;
 mod source;
@@ -98,7 +100,6 @@ pub(super) fn copy<'a>(
 pub(super) struct CopyOperation<'a> {
     session: &'a Session,
     source: &'a Server,
-    target: &'a Server,
     requests: Vec<CopyOptions>,
     identity: Identity,
     /// One for each request.
@@ -130,7 +131,6 @@ impl<'a> CopyOperation<'a> {
             requests: requests.to_vec(),
             session,
             source,
-            target,
         })
     }
 
@@ -365,22 +365,22 @@ fn member<'a>(
     let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
     source_guard.trust()?;
     let guard = Guard::new(target.clone(), request.name.clone(), folder.clone(), state)?;
+    let began = session::notes::began(state)?;
+    let selection = expiry::alive(looked.selection, &looked.ends.found.definition, began)?;
     Ok(Member {
         number,
         session,
         request: request.clone(),
-        source_server: operation.source,
-        target_server: operation.target,
         source,
         source_version: looked.ends.found.version,
         source_definition: looked.ends.found.definition,
         source_guard: Arc::new(source_guard),
         seen: looked.seen,
-        selection: looked.selection,
+        selection,
         renames: looked.renames,
         version: looked.ends.version,
         is_resumed: claimed.is_resumed,
-        began: session::notes::began(state)?,
+        began,
         target: Target {
             session,
             client: target,

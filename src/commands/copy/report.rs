@@ -5,9 +5,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::commands::copy::changes::Changes;
+use crate::commands::copy::expiry::restart_of_lifetimes;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
-use crate::commands::copy::migration::left_blocked;
+use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::copy::request::{CATCH_UP, block_writes};
 use crate::commands::identity::replicas;
 use crate::commands::obligations::drain;
@@ -32,6 +33,7 @@ pub(super) struct Judged {
 impl Member<'_> {
     pub(super) fn judge(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
         let mut tally = job.tally_of(self.number);
+        tally.accepted += facts.changes()?.copied_late;
         let rejects = match facts.caught_up() {
             Some(done) => {
                 let read = tally.accepted + tally.rejected;
@@ -94,12 +96,18 @@ impl Member<'_> {
                 counted(self.seen.skipped.len() as u64, "inactive tenant")
             ));
         }
+        if let expired @ 1.. = facts.settled()?.expired {
+            notes.push(format!("left out: {}", counted(expired, "expired object")));
+        }
+        notes.extend(restart_of_lifetimes(&self.target.definition)?.map(str::to_owned));
         if self.request.skip_references {
             notes.push("cross-references were left out because of --skip-references".to_owned());
         }
         notes.extend(FoundConflicts::of(job, self.number).sentence());
         verdict = verdict.max(self.judge_migration(job, facts, &mut notes)?);
         verdict = verdict.max(replicas::note(folder, &mut notes)?);
+        verdict = verdict.max(self.assurance().verdict()?);
+        notes.extend(self.assurance().sentence()?);
         if self.is_to_be_verified()? {
             let found = facts.verification()?;
             notes.extend(found.findings.iter().cloned());
@@ -180,9 +188,14 @@ impl Member<'_> {
         Ok(Verdict::Complete)
     }
 
-    /// What was not copied although the target's server refused nothing, one sentence each.
+    /// What was not copied although the target's server refused nothing, and what was broken, one sentence each.
     fn left_out(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = self.lost_anyway(job, facts)?;
+        left_out.extend(
+            DAMAGE
+                .of_member(self.number)
+                .of(&self.target.folder.state()?)?,
+        );
         let settled = facts.settled()?;
         if let Some(why) = &settled.unlisted {
             left_out.push(format!("the aliases were not copied: {why}"));

@@ -1,14 +1,62 @@
-//! The source of the second pass, which writes references.
+//! The sources of both passes: the first one records the versions that it reads, and the second one writes references.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::target::ExistingObjects;
 use crate::commands::tenants::activation::ActivatingSource;
+use crate::commands::versions::{Version, Versions};
 use crate::error::{Error, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
-use crate::model::Key;
+use crate::model::{Key, Times};
 use crate::pipe::{Budget, Masked, Page, PropertiesOf, Source};
+
+/// Records the version of each object before it is written. The target gets that version or a later one, or the object is
+/// rejected.
+pub(super) struct RecordedObjects {
+    pub source: ActivatingSource,
+    pub versions: Versions,
+    /// A time before the first read by the source's clock, in Unix milliseconds.
+    pub started: i64,
+}
+
+impl RecordedObjects {
+    fn record(&self, page: Page) -> Result<Page> {
+        let version =
+            |(key, times): (Key, Times)| (key, Version::read_after(times.updated, self.started));
+        self.versions.add(page.times()?.into_iter().map(version))?;
+        Ok(page)
+    }
+}
+
+impl Source for RecordedObjects {
+    const SIZE_UNKNOWN: bool = ActivatingSource::SIZE_UNKNOWN;
+
+    fn lanes(&self) -> Vec<Bounds> {
+        self.source.lanes()
+    }
+
+    async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
+        self.record(self.source.fetch(lane, cursor, budget).await?)
+    }
+
+    async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
+        self.record(self.source.again(lane, intent, keys).await?)
+    }
+
+    async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
+        self.source.split_point(lane, page).await
+    }
+
+    async fn skip_unreadable(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        reason: &str,
+    ) -> Result<Option<Page>> {
+        self.source.skip_unreadable(lane, cursor, reason).await
+    }
+}
 
 /// Objects with their properties, except those that the first pass did not write: they appear without any.
 pub(super) struct WrittenObjects {

@@ -116,6 +116,9 @@ async fn run_one(
         Stage::FindIds if member.may_repeat_ids() => {
             facts.distinct_ids = Some(member.count_distinct_ids(facts).await?)
         }
+        Stage::CheckReplicas if member.target.has_replicas() => {
+            member.spread_written(job, facts).await?
+        }
         Stage::Compare => facts.compare(member.compare(job, facts).await?),
         Stage::Verify => facts.verify(member.verify(facts).await?),
         Stage::Settle => facts.settle(member.settle(facts).await?),
@@ -156,6 +159,10 @@ impl Verb for Copy<'_> {
             .iter()
             .any(|it| it.is_switched() == Some(true));
         let stages = [
+            (
+                Stage::CheckReplicas,
+                self.members.iter().any(|it| it.target.has_replicas()),
+            ),
             (
                 Stage::CatchUp,
                 CATCH_UP.is_in(&state) && !is_blocking && !is_switched,

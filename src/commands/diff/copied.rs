@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::end::{End, Seen};
+use super::end::Seen;
 use super::live::{KEPT, NAMED, is_new, of_target};
 use super::merge::{Judge, Judgement};
 use super::{Wanted, compare};
@@ -11,13 +11,16 @@ use crate::commands::diff::report::{Change, Comparison};
 use crate::commands::session::Session;
 use crate::commands::tenants::activation::TenantsToActivate;
 use crate::error::Result;
-use crate::model::{Key, Renames, Times};
-use crate::weaviate::Role;
+use crate::model::{CollectionName, Key, Renames, Times};
+use crate::weaviate::Client;
+use crate::weaviate::with_names;
 
 /// Both ends of a finished copy.
-pub(in crate::commands) struct CopiedPart {
-    pub source: End,
-    pub target: End,
+pub(in crate::commands) struct CopiedPart<'a> {
+    pub source: &'a Client,
+    pub source_name: &'a CollectionName,
+    pub target: &'a Client,
+    pub target_name: &'a CollectionName,
     /// What the job copied.
     pub selection: Selection,
     /// The new name of the collection.
@@ -40,7 +43,7 @@ pub(in crate::commands) struct CopiedPart {
 /// Compares every object of the target with the source, before the tenants of the target get their final states.
 pub(in crate::commands) async fn verify_copy(
     session: &Session,
-    part: CopiedPart,
+    part: CopiedPart<'_>,
 ) -> Result<Comparison> {
     let judge = Copied {
         rejected: part.rejected,
@@ -51,11 +54,13 @@ pub(in crate::commands) async fn verify_copy(
         is_filtered: !part.selection.filters.is_empty(),
     };
     // The second end is the one whose times are judged.
-    let one = Seen::look(session, &part.target, Role::Target).await;
+    let one = Seen::of_collection(session, part.target, part.target_name).await;
     let one = one.map_err(of_target)?;
-    let mut two = Seen::look(session, &part.source, Role::Source).await?;
+    let mut two = Seen::of_collection(session, part.source, part.source_name).await?;
     two.allow_activation(part.to_activate);
     two.select(&part.selection);
+    // The objects are compared as the target has stored them.
+    two.definition = with_names(&one.definition, &part.renames.reversed())?;
     let wanted = Wanted {
         limit: NAMED,
         skip_inactive: true,

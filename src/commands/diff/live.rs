@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::end::{End, Seen};
 use super::merge::{Judge, Judgement};
-use super::{Everything, Wanted, compare};
+use super::{DiffRequest, Everything, Wanted, compare};
 use crate::archive::{Archive, Selection};
 use crate::commands::backups::reading::ArchivesInUse;
 use crate::commands::diff::report::{Change, Comparison};
@@ -22,7 +22,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::Digest;
 use crate::job::Verdict;
 use crate::model::{CollectionName, Definition, IdSet, Key, Renames, Times};
-use crate::weaviate::{Connection, Role, with_names};
+use crate::weaviate::{Client, Replicas, with_names};
 
 /// The maximum number of differences that are listed at the end of a job.
 pub(super) const NAMED: usize = 10;
@@ -35,16 +35,34 @@ pub async fn verify_live(
     skip_inactive: bool,
     limit: usize,
 ) -> Result<Comparison> {
-    let archive = Archive::open_by(archive, &session.context().policy)?;
+    let request = DiffRequest {
+        one: End::Archive(archive.to_owned()),
+        two: live.clone(),
+        limit,
+        skip_inactive,
+    };
+    verify_cluster(session, &request, &Replicas::default()).await
+}
+
+/// Like [`verify_live`] for a request whose first end is the archive, with the options for the replicas of the second.
+pub(crate) async fn verify_cluster(
+    session: &Session,
+    request: &DiffRequest,
+    replicas: &Replicas,
+) -> Result<Comparison> {
+    let End::Archive(path) = &request.one else {
+        return Err(Error::new(Kind::Usage, "only an archive can be verified"));
+    };
+    let archive = Archive::open_by(path, &session.context().policy)?;
     // The check for damage before has reported that nothing can be written there.
     let _in_use = ArchivesInUse::of_comparison([&archive])?;
     let one = Seen::of_archive(archive);
-    let mut two = Seen::look(session, live, Role::Source).await?;
+    let mut two = Seen::look(session, &request.two, replicas).await?;
     let policy = session.context().policy;
     two.select_like(&one, None, &policy).await?;
     let wanted = Wanted {
-        limit,
-        skip_inactive,
+        limit: request.limit,
+        skip_inactive: request.skip_inactive,
         selection: Selection::default(),
         is_archive_the_measure: true,
         is_definition_compared: true,
@@ -58,17 +76,13 @@ pub async fn verify_live(
 pub(in crate::commands) async fn verify_backup(
     session: &Session,
     archive: Archive,
-    connection: &Connection,
+    client: &Client,
     since: SinceBackup,
     to_activate: TenantsToActivate,
 ) -> Result<Comparison> {
     let name = archive.header().collection.clone();
-    let live = End::Collection {
-        connection: Box::new(connection.clone()),
-        name: name.clone(),
-    };
     let one = Seen::of_archive(archive);
-    let mut two = Seen::look(session, &live, Role::Source).await?;
+    let mut two = Seen::of_collection(session, client, &name).await?;
     // A clear that follows may still block writes.
     two.definition = blocked_writes::before(&to_activate.folder, two.definition)?;
     two.allow_activation(to_activate);
@@ -94,7 +108,7 @@ pub(in crate::commands) struct RestoredPart<'a> {
     pub selection: Selection,
     /// The definition of the restored collection.
     pub definition: Definition,
-    pub connection: &'a Connection,
+    pub client: &'a Client,
     pub name: &'a CollectionName,
     /// The new names of all collections that were restored together, including this one.
     pub renames: Renames,
@@ -124,15 +138,11 @@ async fn compare_restored(
     part: RestoredPart<'_>,
     judge: &dyn Judge,
 ) -> Result<Comparison> {
-    let live = End::Collection {
-        connection: Box::new(part.connection.clone()),
-        name: part.name.clone(),
-    };
     let mut one = Seen::of_archive(part.archive);
     // The objects in the archive refer to the old names.
     one.definition = with_names(&part.definition, &part.renames.reversed())?;
     one.select(&part.selection);
-    let two = Seen::look(session, &live, Role::Target).await?;
+    let two = Seen::of_collection(session, part.client, part.name).await?;
     let wanted = Wanted {
         limit: NAMED,
         skip_inactive: true,

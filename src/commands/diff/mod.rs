@@ -16,21 +16,23 @@ mod sentence;
 mod sort;
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use super::backups::reading::ArchivesInUse;
 use super::session::Session;
-use crate::archive::{Archive, Selection};
+use crate::archive::{Archive, Assurance, Selection};
 use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::format::Shape;
 use crate::model::{Key, Renames, Times};
 use crate::pipe::Budget;
-use crate::weaviate::Role;
+use crate::weaviate::Replicas;
 
 pub(super) use copied::{CopiedPart, verify_copy};
 pub use end::End;
+pub(crate) use live::verify_cluster;
 pub use live::verify_live;
 pub(super) use live::{
     DELETED_SINCE, RestoredPart, SinceBackup, another_life, is_part_of, of_target, verify_backup,
@@ -60,8 +62,17 @@ pub struct DiffRequest {
 
 /// Compares two ends. Returns after every object of both was read; differences are not an error.
 pub async fn diff(session: &Session, request: &DiffRequest) -> Result<Comparison> {
-    let mut one = Seen::look(session, &request.one, Role::Source).await?;
-    let mut two = Seen::look(session, &request.two, Role::Source).await?;
+    diff_clusters(session, request, [&Replicas::default(); 2]).await
+}
+
+/// Like [`diff`], with the options for the replicas of each end.
+pub(crate) async fn diff_clusters(
+    session: &Session,
+    request: &DiffRequest,
+    replicas: [&Replicas; 2],
+) -> Result<Comparison> {
+    let mut one = Seen::look(session, &request.one, replicas[0]).await?;
+    let mut two = Seen::look(session, &request.two, replicas[1]).await?;
     let policy = session.context().policy;
     one.select_like(&two, None, &policy).await?;
     two.select_like(&one, None, &policy).await?;
@@ -162,7 +173,8 @@ async fn plan_and_compare(
         names,
         scope,
     };
-    ends.objects(session, wanted.limit, judge, &mut found)
+    found = ends
+        .objects_of_all_replicas(session, wanted, judge, &found)
         .await?;
     for end in [&ends.one, &ends.two] {
         found.left_out.extend(end.check_identity(session).await?);
@@ -217,6 +229,43 @@ struct Ends {
 }
 
 impl Ends {
+    /// Adds the comparison of the objects to `before`. Starts again while a replica of a live end is stale.
+    async fn objects_of_all_replicas(
+        &self,
+        session: &Session,
+        wanted: &Wanted,
+        judge: &dyn Judge,
+        before: &Comparison,
+    ) -> Result<Comparison> {
+        let policy = session.context().policy.apart();
+        let mut checks = Vec::new();
+        for end in [&self.one, &self.two] {
+            checks.extend(
+                end.replica_check(session, &policy, &self.scope)
+                    .map(|check| (end, check)),
+            );
+        }
+        'again: loop {
+            for (_, check) in &mut checks {
+                check.begin().await?;
+            }
+            let (mut found, mut unproven) = (before.clone(), Vec::new());
+            self.objects(session, wanted.limit, judge, &mut found)
+                .await?;
+            for (end, check) in &mut checks {
+                match check.end().await? {
+                    ControlFlow::Continue(()) => continue 'again,
+                    ControlFlow::Break(None | Some(Assurance::Proven)) => {}
+                    ControlFlow::Break(Some(assurance)) => unproven.push((*end, assurance)),
+                }
+            }
+            for (end, assurance) in unproven {
+                end.note_unproven(session, assurance, wanted.is_change_told, &mut found);
+            }
+            return Ok(found);
+        }
+    }
+
     /// Compares the objects. If an archive turns out to be unsorted, sorts it and starts again.
     async fn objects(
         &self,
@@ -246,9 +295,9 @@ impl Ends {
         found: &mut Comparison,
         unsorted: bool,
     ) -> Result<(), Stop> {
-        let shape = Shape::renamed(&self.one.definition, self.names.clone())?;
+        let shape = Shape::stored(&self.one.definition, self.names.clone())?;
         let one = self.side(session, &self.one, shape, unsorted).await?;
-        let shape = Shape::of(&self.two.definition)?;
+        let shape = Shape::stored(&self.two.definition, Renames::default())?;
         let two = self.side(session, &self.two, shape, unsorted).await?;
         let mut merge = Merge::new(one, two, judge, &*session.reporter);
         merge.total = self.one.total.max(self.two.total);

@@ -4,19 +4,26 @@
 //! switched off, because the server sets each shard ready that it loads. Shards that were read-only before are not touched.
 //! Each change is recorded before it is made, so that this run, the next one or `jobs cancel` can undo it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::job::JobKind;
-use crate::journal::{JobFolder, Obligation, State};
+use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, ShardState, ShardStatus, automation, with_automation};
 
+/// In the job's state: the properties of each collection when its writes were blocked, as JSON.
+const PROPERTIES: Note<String> = Note::named("properties at block");
+
 /// How often shards are blocked without a delay. Each time may find tenants that were created in the meantime.
 const ROUNDS: usize = 5;
+/// A replicated write has two phases, and a replica that has accepted the first one carries out the second one even if it
+/// is read-only by then (1.40).
+const SECOND_PHASE: Duration = Duration::from_millis(250);
 
 /// A collection whose writes a job may block.
 pub(in crate::commands) struct WriteBlock<'a> {
@@ -30,19 +37,34 @@ impl WriteBlock<'_> {
     /// Blocks all writes. On return, no shard accepts any. Safe to repeat.
     pub async fn block(&self, policy: &Policy) -> Result<()> {
         let block = || self.block_all();
-        policy.run("block writes", block).await
+        if policy.run("block writes", block).await? {
+            let mut all = self.properties_at_block()?;
+            let names = policy
+                .run("find the collection", || self.properties())
+                .await?;
+            all.insert(self.name.to_string(), names);
+            let text = serde_json::json!(all).to_string();
+            self.folder
+                .update_state(|state| PROPERTIES.set(state, &text))?;
+        }
+        if self.client.checks_replicas(self.name) && !self.client.is_blocked(self.name) {
+            tokio::time::sleep(SECOND_PHASE).await;
+            self.client.note_blocked(self.name);
+        }
+        Ok(())
     }
 
-    async fn block_all(&self) -> Result<()> {
+    /// True if it has changed something.
+    async fn block_all(&self) -> Result<bool> {
         let mut on = match self.client.collection(self.name).await? {
             Collection::Found(found) => Some((automation(&found)?, found)),
             _ => None,
         };
-        for _ in 0..ROUNDS {
+        for round in 0..ROUNDS {
             let ready = self.ready().await?;
             let on = on.take().filter(|(on, _)| !on.is_empty());
             if ready.is_empty() && on.is_none() {
-                return Ok(());
+                return Ok(round > 0);
             }
             let flags = |on: &[String], value: bool| -> Vec<(String, bool)> {
                 on.iter().map(|flag| (flag.clone(), value)).collect()
@@ -61,6 +83,40 @@ impl WriteBlock<'_> {
         )))
     }
 
+    async fn properties(&self) -> Result<BTreeSet<String>> {
+        let Collection::Found(found) = self.client.collection(self.name).await? else {
+            return Ok(BTreeSet::new());
+        };
+        Ok(found.properties()?.into_iter().map(|it| it.name).collect())
+    }
+
+    fn properties_at_block(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
+        let text = PROPERTIES.of(&self.folder.state()?)?;
+        Ok(text
+            .and_then(|text| serde_json::from_str(&text).ok())
+            .unwrap_or_default())
+    }
+
+    /// Says what the block has broken, if anything. Call it right before the block ends. A refused write with a new
+    /// property still adds it to the definition, but a read-only shard creates no index for it (1.40).
+    pub async fn damage(&self) -> Result<Option<String>> {
+        let Some(before) = self.properties_at_block()?.remove(self.name.as_str()) else {
+            return Ok(None);
+        };
+        let now = self.properties().await?;
+        let new: Vec<String> = now
+            .difference(&before)
+            .map(|name| format!("`{name}`"))
+            .collect();
+        Ok((!new.is_empty()).then(|| {
+            format!(
+                "added to `{}` while it was blocked, and without an index: property {}; writes with it fail until you restart every node of the server",
+                self.name,
+                new.join(", ")
+            )
+        }))
+    }
+
     /// Warns if somebody else has blocked shards, such as a killed job with another state directory.
     pub async fn warn_of_other_block(&self, policy: &Policy) -> Result<()> {
         let name = self.name;
@@ -73,11 +129,15 @@ impl WriteBlock<'_> {
         Ok(())
     }
 
-    /// The shards that accept writes.
+    /// The shards that accept writes on some node.
     pub async fn ready(&self) -> Result<Vec<String>> {
         let shards = self.client.shard_states(self.name).await?.into_iter();
         let ready = shards.filter(|shard| shard.status.accepts_writes());
-        Ok(ready.map(|shard| shard.name).collect())
+        let mut ready: BTreeSet<String> = ready.map(|shard| shard.name).collect();
+        if ready.is_empty() {
+            ready.extend(self.client.writable_on_other_nodes(self.name).await?);
+        }
+        Ok(ready.into_iter().collect())
     }
 
     /// True if this job has blocked the collection.
@@ -236,6 +296,7 @@ pub(super) async fn unblock(
 ) -> Result<()> {
     let blocked = blocked_among(client, name, shards).await?;
     client.set_shards(name, &blocked, false).await?;
+    client.repair_disputed(name).await;
     let is_on = automation(found)?;
     match flags
         .iter()

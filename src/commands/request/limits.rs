@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::commands::session::{RESUME_WITHIN, Session};
 use crate::job::Tuning;
 use crate::retry::Policy;
+use crate::weaviate::Replicas;
 
 /// How fast and how patiently a job works. A resume uses the recorded limits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -28,6 +29,10 @@ pub struct Limits {
     pub fail_fast: bool,
     /// How many collections are backed up at the same time.
     pub(crate) parallel_collections: NonZeroU32,
+    /// How replicated collections are treated at the only server, or at the source of a copy.
+    pub(crate) replicas: Replicas,
+    /// The addresses of the nodes of a copy's target.
+    pub(crate) target_node_urls: Vec<String>,
 }
 
 impl Default for Limits {
@@ -40,6 +45,8 @@ impl Default for Limits {
             allow_degraded: false,
             fail_fast: false,
             parallel_collections: NonZeroU32::MIN,
+            replicas: Replicas::default(),
+            target_node_urls: Vec::new(),
         }
     }
 }

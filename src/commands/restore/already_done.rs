@@ -90,7 +90,7 @@ async fn verify_now(
         archive: looked.archive.clone(),
         selection: taken.selection,
         definition: looked.fitted.definition.clone(),
-        connection: &looked.server.connection,
+        client: &looked.client,
         renames: looked.renames.clone(),
         name: &looked.name,
         rejected,

@@ -89,7 +89,7 @@ async fn count_conflicts(
         archive: looked.archive.clone(),
         selection: taken.selection,
         definition: looked.fitted.definition.clone(),
-        connection: &looked.server.connection,
+        client: &looked.client,
         renames: looked.renames.clone(),
         name: &looked.name,
         rejected: BTreeSet::new(),

@@ -58,7 +58,7 @@ async fn holds_nothing_of_others(
         archive: looked.archive.clone(),
         selection,
         definition: looked.fitted.definition.clone(),
-        connection: &looked.server.connection,
+        client: &looked.client,
         renames: looked.renames.clone(),
         name,
         rejected: BTreeSet::new(),

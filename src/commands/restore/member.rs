@@ -8,6 +8,7 @@ use tokio::sync::OnceCell;
 use crate::archive::{Archive, ArchiveSource, Contents, Selection};
 use crate::commands::diff::{Change, Comparison, Difference, RestoredPart};
 use crate::commands::identity::replicas;
+use crate::commands::reconcile::InOrder;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::contents;
@@ -15,7 +16,6 @@ use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::precheck::{Precheck, Taken};
 use crate::commands::restore::references::ReferenceSource;
-use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::target::{
     Aliases, ConflictSink, ContentHasher, ExistingObjects, Target, Words, refuse_conflict,
@@ -28,6 +28,7 @@ use crate::format::Shape;
 use crate::job;
 use crate::job::{Job, Lane};
 use crate::model::{Renames, Tenant};
+use crate::pipe::Source;
 use crate::weaviate::{
     Collection, CollectionSink, ReferenceSink, Requirements, TenantState, with_names,
 };
@@ -36,7 +37,6 @@ use crate::weaviate::{
 pub(super) struct Member<'a> {
     pub session: &'a Session,
     pub request: RestoreOptions,
-    pub server: Server,
     pub archive: Arc<Archive>,
     /// The server's version.
     pub version: (u32, u32),
@@ -125,7 +125,7 @@ impl Member<'_> {
         // The objects in the archive refer to the old names.
         let archived = with_names(&target.definition, &self.renames.reversed())?;
         let left_out = selection.left_out_properties.iter().cloned();
-        let shape = Shape::renamed(&archived, self.renames.clone())?;
+        let shape = Shape::stored(&archived, self.renames.clone())?;
         let ours = ContentHasher {
             hidden_vectors: selection.left_out.clone(),
             ..ContentHasher::without(shape, left_out.collect())
@@ -184,11 +184,19 @@ impl Member<'_> {
         })
     }
 
-    /// Checks that it is still the same collection, and counts the objects of each active tenant.
+    /// Checks that it is still the same collection and that every replica has the objects, and counts the objects of
+    /// each active tenant.
     pub async fn count(&self, facts: &mut MemberFacts) -> Result<()> {
         let target = &self.target;
         target.guard.check().await?;
         replicas::keep(self.session, &target.client, &target.folder)?;
+        if target.has_replicas() && !self.is_without_objects() {
+            let source = self.archive.source().only(self.selection(facts)?);
+            let policy = self.session.context().policy;
+            target
+                .spread_all(InOrder::of(&policy, &source, source.lanes()))
+                .await?;
+        }
         let counts = target.count_what_is_left().await?.into_iter().collect();
         lookup::warn_of_slow_counts(self.session, &target.client);
         let mut uncounted = facts.uncounted(&counts)?;
@@ -218,7 +226,7 @@ impl Member<'_> {
             archive: Archive::clone(&self.archive),
             selection: self.selection(facts)?,
             definition: self.target.definition.clone(),
-            connection: &self.server.connection,
+            client: &self.target.client,
             renames: self.renames.clone(),
             name: &self.target.name,
             rejected: reconcile::read_rejected(&self.target.folder, self.number)?,

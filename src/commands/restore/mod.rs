@@ -99,7 +99,6 @@ impl RestoreOptions {
 /// What is known about an archive and its target before anything is written.
 pub(super) struct Looked {
     request: RestoreOptions,
-    server: Server,
     archive: Archive,
     client: Arc<Client>,
     version: String,
@@ -243,7 +242,6 @@ fn may_continue(session: &Session, identity: &Identity) -> bool {
 
 pub(crate) struct RestoreOperation<'a> {
     session: &'a Session,
-    server: &'a Server,
     client: Arc<Client>,
     requests: Vec<RestoreOptions>,
     group: Group,
@@ -254,14 +252,13 @@ impl<'a> RestoreOperation<'a> {
     /// Opens the archives. Sends no request.
     pub fn open(
         session: &'a Session,
-        server: &'a Server,
+        server: &Server,
         requests: Vec<RestoreOptions>,
     ) -> Result<Self> {
         Ok(RestoreOperation {
             group: Group::of(session, &requests)?,
             client: server.client(Role::Target)?,
             session,
-            server,
             requests,
             in_use: None,
         })
@@ -280,7 +277,6 @@ impl<'a> RestoreOperation<'a> {
             let fitted = to_server(&part.wanted.definition, &version)?;
             all.push(Looked {
                 request: request.clone(),
-                server: self.server.clone(),
                 selection: selection::selection(request, &part.archive, &fitted.definition)?,
                 contents: OnceCell::new(),
                 fitted,
@@ -473,7 +469,6 @@ fn verb<'a>(session: &'a Session, group: Vec<Looked>, claimed: &Claimed) -> Resu
         members.push(Member {
             session,
             request: looked.request,
-            server: looked.server,
             archive: Arc::new(looked.archive),
             version: version_numbers(&looked.version).unwrap_or_default(),
             contents: looked.contents,

@@ -85,6 +85,7 @@ impl Caller {
         let limited = |server: &Server| {
             let mut server = server.clone();
             server.connection.allow_degraded |= request.limits.allow_degraded;
+            server.replicas = request.limits.replicas.clone();
             server
         };
         let server = &limited(&self.servers.main);
@@ -92,7 +93,12 @@ impl Caller {
             Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
             Work::Restore(all) => restore::restore(driver, server, all).await?,
             Work::Copy(all) => {
-                copy::copy(driver, &limited(self.servers.source()?), server, all).await?
+                let (source, mut target) = (limited(self.servers.source()?), server.clone());
+                let is_same = source.connection.url == target.connection.url;
+                target.replicas = source
+                    .replicas
+                    .of_second_end(&request.limits.target_node_urls, is_same);
+                copy::copy(driver, &source, &target, all).await?
             }
             Work::Backup(_) | Work::Clear(_) => {
                 return self.run_members(driver, server, named, outcomes).await;

@@ -114,6 +114,7 @@ pub(in crate::commands) fn describe_block(plan: &mut Plan, time: Duration, when:
     let (words, seconds) = about_seconds(time);
     plan.words("writes refused", format!("for about {words}, {when}"))
         .member("blocked_seconds_estimate", seconds);
+    plan.words("auto-schema", "if it is on, a write with a new property during the block breaks that property until a restart");
 }
 
 /// A rounded time in words, and its seconds.

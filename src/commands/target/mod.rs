@@ -17,6 +17,7 @@ mod modules;
 mod plan;
 mod properties;
 mod references;
+mod replicas;
 mod restart;
 mod tenants;
 

@@ -15,7 +15,7 @@ use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Member, Receipt};
 use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Source};
-use crate::weaviate::{Client, CollectionSource};
+use crate::weaviate::{Client, CollectionSource, ReadPlan};
 
 /// The maximum number of inactive tenants that are activated at the same time.
 const WINDOW: usize = 8;
@@ -36,6 +36,8 @@ struct Window {
     tenants: Vec<String>,
     /// False once their deactivation was requested. Even if the request failed, they may be inactive.
     is_active: bool,
+    /// True once no replica of its tenants is seen to be stale. They are repaired only while they are active.
+    is_checked: bool,
     /// True until a page of the window was read.
     is_unseen: bool,
     /// The last key of the window; `None` means the end of the lane.
@@ -213,6 +215,7 @@ impl ActivatingSource {
                     self.activate(&window.tenants).await?;
                     window.is_active = true;
                 }
+                self.check_replicas(window).await?;
                 return Ok(window.end.clone());
             }
             self.close(window).await?;
@@ -224,11 +227,25 @@ impl ActivatingSource {
             owed: self.activate(&tenants).await?,
             tenants,
             is_active: true,
+            is_checked: false,
             is_unseen: true,
             end: end.clone(),
         };
-        windows.insert(lane.id, window);
+        let window = windows.entry(lane.id).insert_entry(window).into_mut();
+        self.check_replicas(window).await?;
         Ok(end)
+    }
+
+    async fn check_replicas(&self, window: &mut Window) -> Result<()> {
+        if !window.is_checked {
+            let tenants = window.tenants.iter().map(|name| Tenant::named(name));
+            let (client, name) = (self.client.clone(), self.name.clone());
+            let source =
+                CollectionSource::new(client, name, tenants.collect(), ReadPlan::KeysOverRest);
+            Box::pin(source.check_replica()).await?;
+            window.is_checked = true;
+        }
+        Ok(())
     }
 
     async fn activate(&self, tenants: &[String]) -> Result<Obligation> {
@@ -253,6 +270,8 @@ impl ActivatingSource {
         let uncounted = counts.filter(|(tenant, count)| *count != self.read_of(tenant));
         let uncounted = uncounted.count() as u64;
         if uncounted > 0 {
+            let why = "an activated tenant has another count than the objects that it lists";
+            self.client.note_lacking(&self.name, why.to_owned());
             let note = UNCOUNTED.of_member(member);
             let before = note.of(&self.folder.state()?)?.unwrap_or(0);
             self.folder.update_state(|state| {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::error::{Error, Reaction, Result};
-use crate::model::{CollectionName, Definition, ObjectId, Tenant};
+use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::weaviate::checks::replicas::Shard;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
@@ -93,7 +93,9 @@ impl Client {
         if reply.status == StatusCode::NOT_FOUND {
             return Err(self.no_weaviate(&reply));
         }
-        self.parse("return its version", &reply)
+        let meta: Meta = self.parse("return its version", &reply)?;
+        *self.version.lock() = meta.version_numbers();
+        Ok(meta)
     }
 
     /// True if the server reports that it is ready.
@@ -170,7 +172,18 @@ impl Client {
     /// Creates a collection and returns the definition that the server stored.
     pub async fn create(&self, definition: &serde_json::Value) -> Result<Definition> {
         let reply = self.post("schema", definition).await?;
-        self.expect_ok("create a collection", &reply)?;
+        self.expect_ok("create a collection", &reply)
+            .map_err(|error| {
+                if reply
+                    .words()
+                    .contains("could not find enough weaviate nodes")
+                {
+                    return error.with_hint(
+                        "pass a --replication-factor that is at most the number of nodes",
+                    );
+                }
+                error
+            })?;
         self.definition(&reply)
     }
 
@@ -310,20 +323,14 @@ impl Client {
         }
     }
 
-    /// One object with its vectors, as the server returned it; `None` if it does not exist.
-    pub(in crate::weaviate) async fn object(
+    /// One object, as the server returned it; `None` if it does not exist. `replicas` is the part of the query that says
+    /// which replicas answer; without it a quorum does, and repairs the others.
+    pub(in crate::weaviate) async fn show(
         &self,
-        name: &CollectionName,
-        key: &crate::model::Key,
+        of: ObjectRequest<'_>,
+        replicas: &str,
     ) -> Result<Option<Bytes>> {
-        let tenant = key
-            .tenant
-            .name()
-            .map(|tenant| format!("&tenant={tenant}"))
-            .unwrap_or_default();
-        let reply = self
-            .get(&format!("objects/{name}/{}?include=vector{tenant}", key.id))
-            .await?;
+        let reply = self.get(&of.path(replicas)).await?;
         match reply.status {
             StatusCode::OK if !reply.body.is_empty() => Ok(Some(reply.body)),
             StatusCode::NOT_FOUND => Ok(None),
@@ -378,8 +385,53 @@ impl Client {
     fn definition(&self, reply: &Reply) -> Result<Definition> {
         let text = String::from_utf8(reply.body.to_vec())
             .map_err(|_| self.unexpected("show a definition", reply))?;
-        Definition::parse(text.trim().to_owned())
-            .map_err(|_| self.unexpected("show a definition", reply))
+        let definition = Definition::parse(text.trim().to_owned())
+            .map_err(|_| self.unexpected("show a definition", reply))?;
+        self.replicated.learn(&definition)?;
+        Ok(definition)
+    }
+}
+
+/// A request for one object over REST.
+#[derive(Clone, Copy)]
+pub(in crate::weaviate) struct ObjectRequest<'a> {
+    pub collection: &'a CollectionName,
+    pub key: &'a Key,
+    pub with_vectors: bool,
+}
+
+impl<'a> ObjectRequest<'a> {
+    /// With its vectors.
+    pub fn whole(collection: &'a CollectionName, key: &'a Key) -> Self {
+        ObjectRequest {
+            collection,
+            key,
+            with_vectors: true,
+        }
+    }
+
+    /// The smallest reply that has its times.
+    pub fn times(collection: &'a CollectionName, key: &'a Key) -> Self {
+        ObjectRequest {
+            collection,
+            key,
+            with_vectors: false,
+        }
+    }
+
+    /// `more` is a further part of the query, or empty.
+    pub fn path(&self, more: &str) -> String {
+        let vectors = self.with_vectors.then(|| "include=vector".to_owned());
+        let tenant = self.key.tenant.name().map(|name| format!("tenant={name}"));
+        let more = (!more.is_empty()).then(|| more.to_owned());
+        let query: Vec<String> = [vectors, tenant, more].into_iter().flatten().collect();
+        let mark = if query.is_empty() { "" } else { "?" };
+        format!(
+            "objects/{}/{}{mark}{}",
+            self.collection,
+            self.key.id,
+            query.join("&")
+        )
     }
 }
 

@@ -32,11 +32,9 @@ pub(crate) enum Capability {
     StopwordPresets,
     TextAnalyzer,
     /// A count is that of the majority of the replicas, and not that of the replica that answers.
-    #[allow(dead_code)]
     MajorityCount,
     FourBitRotationalQuantization,
     /// The list of shards has the status of each replica.
-    #[allow(dead_code)]
     ReplicaStatus,
     /// Every object of a batch that a read-only shard refuses is reported as failed.
     RefusedBatches,

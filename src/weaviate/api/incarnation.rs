@@ -37,6 +37,7 @@ impl Incarnation {
             Ok(shards) => Ok(Incarnation { shards }),
             // The key may not have permission to list shards.
             Err(error) if error.kind() == Kind::Unauthorised => {
+                client.check_nodes(name, replicas).await?;
                 Ok(Incarnation { shards: Vec::new() })
             }
             // The server returns 404 while it creates or deletes a definition and its shards.

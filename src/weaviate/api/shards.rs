@@ -104,6 +104,11 @@ impl Client {
         shards: &[String],
         is_read_only: bool,
     ) -> Result<()> {
+        if let Some(collection) = self.replicated.get(name).filter(|_| !shards.is_empty()) {
+            let mut block = collection.block.lock();
+            block.is_on = false;
+            block.unlisted.clear();
+        }
         let status = if is_read_only { READ_ONLY } else { "READY" };
         let set = shards
             .iter()

@@ -8,9 +8,9 @@ use std::sync::atomic::Ordering;
 use reqwest::StatusCode;
 use serde::Deserialize;
 
-use crate::error::{Error, Reaction, Result};
+use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
-use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::api::calls::{Collection, ObjectRequest, PageRequest};
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
@@ -131,8 +131,30 @@ impl Client {
             }
             tries += 1;
         }
+        // gRPC leaves out expired objects, which REST still lists.
+        if matches!(self.collection(request.collection).await?, Collection::Found(found) if found.has_ttl()?)
+            && self.find(grpc, &request, Parts::Keys).await?.len() == 0
+        {
+            return Ok(Shown::Nothing);
+        }
+        if self.replication(request.collection).is_some()
+            && self.shows_true_object(grpc, &request).await?
+        {
+            return Ok(Shown::Objects);
+        }
         let seen = format!("it has other objects in `{}`", request.collection);
         Err(self.leads_elsewhere(grpc, &seen))
+    }
+
+    /// True if gRPC returns an object with the times that a quorum has. Behind a balancer the two listings may come from
+    /// different replicas, of which one is stale.
+    async fn shows_true_object(&self, grpc: &Grpc, request: &PageRequest<'_>) -> Result<bool> {
+        for (key, times) in times_found(&self.find(grpc, request, Parts::Keys).await?) {
+            if self.times(request.collection, &key).await? == Some(times) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The error for gRPC that belongs to another server. `seen` tells how that was detected.
@@ -155,14 +177,18 @@ impl Client {
             creation_time_unix: i64,
             last_update_time_unix: i64,
         }
-        let tenant = key
-            .tenant
-            .name()
-            .map(|tenant| format!("?tenant={tenant}"))
-            .unwrap_or_default();
-        let reply = self
-            .get(&format!("objects/{name}/{}{tenant}", key.id))
-            .await?;
+        let request = ObjectRequest::times(name, key);
+        if self.replication(name).is_some() {
+            return match self.true_object(request).await {
+                Ok(Some(body)) => Ok(Some(ListedPage::of_one(body, &key.tenant)?.times(0))),
+                Err(error) if error.is_transient() || error.kind() == Kind::Unauthorised => {
+                    Err(error)
+                }
+                // Its tenant is inactive.
+                _ => Ok(None),
+            };
+        }
+        let reply = self.get(&request.path("")).await?;
         if let StatusCode::NOT_FOUND | StatusCode::UNPROCESSABLE_ENTITY = reply.status {
             return Ok(None);
         }

@@ -23,6 +23,11 @@ pub(in crate::weaviate) struct Shard {
 }
 
 impl Shard {
+    /// The nodes that have answered for it.
+    pub fn nodes(&self) -> impl Iterator<Item = &String> {
+        self.per_node_status.iter().flat_map(|nodes| nodes.keys())
+    }
+
     fn is_away(&self) -> bool {
         self.status.as_deref().unwrap_or_default().is_empty()
     }
@@ -63,6 +68,9 @@ impl Client {
             );
             return Err(Error::transient(message).with_hint("start the node that holds it"));
         }
+        if shards.iter().any(|shard| shard.per_node_status.is_none()) {
+            return self.check_nodes(name, replicas).await.map(drop);
+        }
         let lacking = |shard: &Shard| Some((shard.name.clone(), shard.lacks(replicas)?));
         match shards.iter().find_map(lacking) {
             None => Ok(()),
@@ -75,27 +83,58 @@ impl Client {
         }
     }
 
-    /// Like [`Client::check_shards`], for a collection with tenants, which has too many shards to list them. No node
-    /// may be down. Tenants with one replica need no check, because every request for them fails while their node is
-    /// down.
+    /// Like [`Client::check_shards`], if the shards do not name their nodes or are too many to list. No node may be down.
+    /// Tenants with one replica need no check, because every request for them fails while their node is down. False if
+    /// the key may not see the nodes.
     pub(in crate::weaviate) async fn check_nodes(
         &self,
         name: &CollectionName,
         replicas: usize,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         if replicas < 2 {
-            return Ok(());
+            return Ok(true);
         }
-        match self.nodes_away().await?.as_slice() {
-            [] => Ok(()),
-            away => self.lacks(format!(
-                "`{name}` should be on {replicas} nodes for each tenant; {}",
-                are_away(away)
-            )),
+        let members = self.members().await?;
+        let away = members.away();
+        if !away.is_empty() {
+            self.lacks(format!(
+                "each shard of `{name}` should be on {replicas} nodes; {}",
+                are_away(&away)
+            ))?;
+        }
+        Ok(!members.statistics.is_empty())
+    }
+
+    /// Fails with a transient error until every node has applied every change of the schema and of shards.
+    pub(in crate::weaviate) async fn check_schema_applied(&self) -> Result<()> {
+        let members = self.members().await?.statistics;
+        let newest = members
+            .iter()
+            .filter_map(|it| it.number("commitIndex"))
+            .max();
+        let is_behind =
+            |it: &&Member| it.number("appliedIndex") < newest || it.number("fsmPending") > Some(0);
+        match members.iter().filter(|it| it.is_there()).find(is_behind) {
+            None => Ok(()),
+            Some(member) => Err(Error::transient(format!(
+                "`{}` has not applied the status of the shards yet",
+                member.name.as_deref().unwrap_or("a node")
+            ))),
         }
     }
 
-    fn lacks(&self, what: String) -> Result<()> {
+    /// The names of all members of the cluster; empty if the key may not read them.
+    pub(in crate::weaviate) async fn member_names(&self) -> Result<BTreeSet<String>> {
+        let members = self.members().await?;
+        let names = members
+            .statistics
+            .iter()
+            .flat_map(|it| it.known("id").chain(it.name.as_deref()));
+        Ok(names.map(str::to_owned).collect())
+    }
+
+    /// A transient error for a missing replica, unless that is allowed.
+    pub(in crate::weaviate) fn lacks(&self, what: String) -> Result<()> {
         if self.allows_degraded() {
             self.missing.lacking.get_or_init(|| what);
             return Ok(());
@@ -162,6 +201,11 @@ struct Member {
 impl Member {
     fn is_there(&self) -> bool {
         !matches!(self.status.as_deref(), Some("UNAVAILABLE" | "TIMEOUT"))
+    }
+
+    /// A number of its Raft state, which the server writes as text.
+    fn number(&self, field: &str) -> Option<u64> {
+        self.raft.get(field)?.as_str()?.parse().ok()
     }
 
     /// One field of each member that this node knows, including itself.

@@ -2,23 +2,27 @@
 
 use reqwest::{Method, StatusCode};
 
-use crate::error::Result;
+use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, Key};
+use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
-
-fn object_path(name: &CollectionName, key: &Key) -> String {
-    match key.tenant.name() {
-        Some(tenant) => format!("objects/{name}/{}?tenant={tenant}", key.id),
-        None => format!("objects/{name}/{}", key.id),
-    }
-}
 
 impl Client {
     /// True if an object with this key exists, even if it cannot be read.
     pub async fn has_object(&self, name: &CollectionName, key: &Key) -> Result<bool> {
+        let request = ObjectRequest::times(name, key);
+        let mut level = "";
+        if self.replication(name).is_some() {
+            match self.true_object(request).await {
+                Err(error) if error.reaction() == Reaction::Suspect => {
+                    level = "consistency_level=ONE"
+                }
+                shown => return shown.map(|body| body.is_some()),
+            }
+        }
         let reply = self
-            .send(Method::HEAD, &object_path(name, key), None, Patience::Read)
+            .send(Method::HEAD, &request.path(level), None, Patience::Read)
             .await?;
         match reply.status {
             StatusCode::NO_CONTENT => Ok(true),
@@ -38,7 +42,7 @@ impl Client {
         let reply = self
             .send(
                 Method::DELETE,
-                &object_path(name, key),
+                &ObjectRequest::times(name, key).path(""),
                 None,
                 Patience::Write,
             )

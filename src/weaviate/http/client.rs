@@ -6,6 +6,7 @@
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use reqwest::{Method, StatusCode, header};
@@ -13,11 +14,13 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::sync::Mutex;
+use crate::weaviate::api::capabilities::Version;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
 use crate::weaviate::http::proxy::Proxy;
 use crate::weaviate::http::reply::{Reply, SMALL_REPLY, parse_http_date, parse_retry_after};
 use crate::weaviate::replicas::options::Replicas;
+use crate::weaviate::replicas::state::ReplicatedCollections;
 
 pub(in crate::weaviate) mod learnt;
 
@@ -57,7 +60,7 @@ pub struct Client {
     base: reqwest::Url,
     role: Role,
     connection: Connection,
-    reads: reqwest::Client,
+    reads: Mutex<reqwest::Client>,
     writes: reqwest::Client,
     /// The proxy that is used, for display.
     pub(super) proxy: Option<String>,
@@ -71,6 +74,14 @@ pub struct Client {
     pub(in crate::weaviate) count_methods: CountMethods,
     pub(in crate::weaviate) missing: MissingReplicas,
     replicas: Replicas,
+    /// A client for the address of each node, if they were given.
+    pub(in crate::weaviate) nodes: Vec<Client>,
+    pub(in crate::weaviate) replicated: ReplicatedCollections,
+    /// The server's version, once it was asked for.
+    pub(in crate::weaviate) version: Mutex<Option<Version>>,
+    /// The server's time in its first reply.
+    first_reply: OnceLock<SystemTime>,
+    created: Instant,
     /// False at the start and after each transient failure.
     pub(in crate::weaviate) is_known_ready: AtomicBool,
     /// The size of the last reply plus a reserve, in bytes.
@@ -98,7 +109,7 @@ impl Client {
         Ok(Client {
             base: connection.base()?,
             role,
-            reads: connection.http(connection.read_timeout)?,
+            reads: Mutex::new(connection.http(connection.read_timeout)?),
             writes: connection.http(connection.write_timeout)?,
             proxy: Proxy::on_the_way_to(&connection.url)?.map(|proxy| proxy.name()),
             key: Mutex::new(connection.api_key.clone()),
@@ -107,6 +118,11 @@ impl Client {
             count_methods: CountMethods::default(),
             missing: MissingReplicas::default(),
             replicas: Replicas::default(),
+            nodes: Vec::new(),
+            replicated: ReplicatedCollections::default(),
+            version: Mutex::default(),
+            first_reply: OnceLock::new(),
+            created: Instant::now(),
             is_confirmed: AtomicBool::new(false),
             is_met: AtomicBool::new(false),
             is_known_ready: AtomicBool::new(false),
@@ -117,16 +133,67 @@ impl Client {
     }
 
     /// The same client with these options for replicated collections. Refuses an invalid address of a node.
-    #[allow(dead_code)]
     pub(crate) fn with_replicas(self, replicas: &Replicas) -> Result<Self> {
+        let mut nodes: Vec<Client> = Vec::new();
+        for url in &replicas.node_urls {
+            let connection = Connection {
+                url: url.clone(),
+                grpc_url: None,
+                ..self.connection.clone()
+            };
+            let node = Client::new(&connection, self.role)?;
+            if nodes.iter().all(|other| other.base != node.base) {
+                nodes.push(node);
+            }
+        }
         Ok(Client {
             replicas: replicas.clone(),
+            nodes,
             ..self
         })
     }
 
+    /// A new client for the same server that may continue while replicas are missing. It shares what this one knows
+    /// about replicated collections.
+    pub(crate) fn allowing_degraded(&self) -> Result<Self> {
+        let connection = Connection {
+            allow_degraded: true,
+            ..self.connection.clone()
+        };
+        Ok(Client {
+            replicated: self.replicated.clone(),
+            ..Client::new(&connection, self.role)?.with_replicas(&self.replicas)?
+        })
+    }
+
+    /// Makes later reads use new connections, which a balancer may lead to another node.
+    pub(crate) fn reconnect(&self) -> Result<()> {
+        *self.reads.lock() = self.connection.http(self.connection.read_timeout)?;
+        self.grpc.get().inspect(|grpc| grpc.reconnect());
+        Ok(())
+    }
+
+    /// The time since the client was created.
+    pub(crate) fn age(&self) -> Duration {
+        self.created.elapsed()
+    }
+
+    pub(in crate::weaviate) fn version(&self) -> Option<Version> {
+        *self.version.lock()
+    }
+
+    /// True if a write with this stamp, in Unix milliseconds, had time to reach every replica before the first request.
+    pub(in crate::weaviate) fn is_before_run(&self, stamp: i64) -> bool {
+        const IN_FLIGHT: Duration = Duration::from_secs(2);
+        let stamp = Duration::from_millis(stamp.try_into().unwrap_or(0));
+        let first = self
+            .first_reply
+            .get()
+            .and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
+        first.is_some_and(|first| stamp + IN_FLIGHT < first)
+    }
+
     /// The options for replicated collections.
-    #[allow(dead_code)]
     pub(crate) fn replicas(&self) -> &Replicas {
         &self.replicas
     }
@@ -261,9 +328,9 @@ impl Client {
         patience: Patience,
     ) -> Result<Reply> {
         let http = if patience == Patience::Read {
-            &self.reads
+            self.reads.lock().clone()
         } else {
-            &self.writes
+            self.writes.clone()
         };
         let url = format!("{}/v1/{path}", self.address());
         let mut request = http.request(method.clone(), url);
@@ -289,6 +356,9 @@ impl Client {
         let server_time = text(header::DATE).and_then(parse_http_date);
         let retry_after =
             text(header::RETRY_AFTER).and_then(|asked| parse_retry_after(asked, server_time));
+        if let Some(time) = server_time {
+            self.first_reply.get_or_init(|| time);
+        }
         let status = response.status();
         let mut body = BytesMut::new();
         while let Some(chunk) = response

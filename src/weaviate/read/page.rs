@@ -6,6 +6,7 @@
 //! the times of an object differ, it was written in between, and is read again over REST.
 
 mod by_ids;
+mod replicated;
 
 use std::fmt;
 
@@ -223,6 +224,16 @@ enum Place {
 }
 
 impl ReadPage {
+    fn empty() -> Self {
+        ReadPage {
+            objects: Vec::new(),
+            listed: None,
+            found: None,
+            given: 0,
+            last_given: None,
+        }
+    }
+
     fn of_listed(listed: ListedPage) -> Self {
         ReadPage {
             objects: listed

@@ -9,6 +9,7 @@ use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, Visit};
 use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::replicas::options::Level;
 use crate::weaviate::wire::protobuf::{Add, Fields, Wire, malformed};
 use crate::weaviate::wire::values::{
     has_doubtful_int, is_too_deep, may_be_too_deep, may_hold_doubtful_int, write_value,
@@ -22,6 +23,8 @@ pub(in crate::weaviate) enum Parts {
     Vectors,
     /// No other parts.
     Keys,
+    /// Whether the replicas of this level agree on the object.
+    KeysAt(Level),
 }
 
 impl PageRequest<'_> {
@@ -32,17 +35,23 @@ impl PageRequest<'_> {
         if let Some(tenant) = self.tenant.name() {
             message.add_bytes(10, tenant.as_bytes());
         }
+        if let Parts::KeysAt(level) = parts {
+            message.add_number(11, level as u64);
+        }
         if parts != Parts::All {
             // An empty field requests no properties. Without the field, the server returns all that gRPC supports.
             message.add_message(20, |_| ());
         }
         message.add_message(21, |metadata| {
-            let with_vectors = parts != Parts::Keys;
+            let with_vectors = matches!(parts, Parts::All | Parts::Vectors);
             // uuid, creation_time_unix, last_update_time_unix
             for field in [1, 3, 4] {
                 metadata.add_bool(field, true);
             }
             metadata.add_bool(2, with_vectors);
+            if matches!(parts, Parts::KeysAt(_)) {
+                metadata.add_bool(9, true);
+            }
         });
         message.add_number(30, u64::from(self.limit));
         if let Some(after) = self.after {
@@ -52,6 +61,22 @@ impl PageRequest<'_> {
         (100..=102).for_each(|field| message.add_bool(field, true));
         message.into()
     }
+}
+
+/// Adds a filter to an encoded SearchRequest.
+pub(in crate::weaviate) fn with_ids(search: &[u8], keys: &[Key]) -> Bytes {
+    const CONTAINS_ANY: u64 = 12;
+    let mut message = search.to_vec();
+    message.add_message(40, |filter| {
+        filter.add_number(1, CONTAINS_ANY);
+        filter.add_message(9, |texts| {
+            for key in keys {
+                texts.add_bytes(1, key.id.to_string().as_bytes());
+            }
+        });
+        filter.add_message(20, |target| target.add_bytes(1, b"_id"));
+    });
+    message.into()
 }
 
 /// The first and last id of a page and its size, which determine where the next page starts.
@@ -141,6 +166,13 @@ impl FoundPage {
     /// nested values are not visited.
     pub fn is_doubtful(&self, index: usize) -> bool {
         self.objects[index].is_doubtful
+    }
+
+    /// True if the server says that its replicas agree on the object.
+    pub fn is_consistent(&self, index: usize) -> bool {
+        const IS_CONSISTENT: u64 = 15;
+        let mut fields = Fields::of(&self.message[self.objects[index].metadata.clone()]);
+        fields.any(|field| matches!(field, Ok((IS_CONSISTENT, Wire::Varint(1)))))
     }
 
     /// Visits the properties of an object in the order of their names.

@@ -40,6 +40,14 @@ pub struct CollectionSource {
     read_aheads: Mutex<HashMap<LaneId, ReadAhead>>,
 }
 
+/// Why objects are listed.
+enum Purpose<'a> {
+    /// To find a place among the ids, for which any replica will do.
+    Probe(ReadPlan),
+    /// To return them.
+    Page(&'a mut ReadAhead),
+}
+
 impl CollectionSource {
     /// Reads these tenants of the collection, which must all be active; only [`Tenant::NONE`] for a collection
     /// without tenants.
@@ -102,7 +110,12 @@ impl CollectionSource {
     /// True if a page from the start of a tenant proves its end: it is short and has the counted number of objects.
     fn is_whole(&self, tenant: &Tenant, asked: u32, given: usize) -> bool {
         let asked = asked.min(self.cap.load(Ordering::Relaxed));
-        given < asked as usize && self.counted.get(tenant) == Some(&(given as u64))
+        // Only the ids of all replicas show what lies beyond the page, unless the count is that of their majority.
+        let client = &self.client;
+        let is_credible = client.checked(&self.name).is_none_or(|collection| {
+            client.counts_majority() && !client.lists_each_node() && !collection.is_blocked()
+        });
+        is_credible && given < asked as usize && self.counted.get(tenant) == Some(&(given as u64))
     }
 
     async fn list(
@@ -112,8 +125,7 @@ impl CollectionSource {
         limit: u32,
         plan: ReadPlan,
     ) -> Result<ReadPage> {
-        let mut read_ahead = ReadAhead::default();
-        self.list_in_turn(tenant, after, limit, (plan, &mut read_ahead))
+        self.list_in_turn(tenant, after, limit, Purpose::Probe(plan))
             .await
     }
 
@@ -122,8 +134,12 @@ impl CollectionSource {
         tenant: &Tenant,
         after: Option<ObjectId>,
         limit: u32,
-        (plan, read_ahead): (ReadPlan, &mut ReadAhead),
+        mut purpose: Purpose<'_>,
     ) -> Result<ReadPage> {
+        let plan = match purpose {
+            Purpose::Probe(plan) => plan,
+            Purpose::Page(_) => self.plan,
+        };
         loop {
             let request = PageRequest {
                 collection: &self.name,
@@ -131,7 +147,7 @@ impl CollectionSource {
                 after,
                 limit: limit.min(self.cap.load(Ordering::Relaxed)),
             };
-            match self.client.read_page(plan, &request, read_ahead).await {
+            match self.read(plan, &request, &mut purpose).await {
                 // The server does not publish its maximum page size, so the size is halved until it is accepted. A
                 // page that is smaller for this reason does not prove the end.
                 Err(error)
@@ -143,15 +159,89 @@ impl CollectionSource {
                 }
                 // If gRPC cannot return a single object, REST may be able to.
                 Err(error) if is_unreadable(&error) && request.limit == 1 && plan.has_vectors() => {
-                    let other = self
-                        .client
-                        .read_page(ReadPlan::Rest, &request, read_ahead)
-                        .await;
+                    let other = self.read(ReadPlan::Rest, &request, &mut purpose).await;
                     return other.map_err(|_| error);
                 }
                 page => return page,
             }
         }
+    }
+
+    async fn read(
+        &self,
+        plan: ReadPlan,
+        request: &PageRequest<'_>,
+        purpose: &mut Purpose<'_>,
+    ) -> Result<ReadPage> {
+        let client = &self.client;
+        match (purpose, client.checked(&self.name)) {
+            (Purpose::Probe(_), _) => {
+                client
+                    .read_page(plan, request, &mut ReadAhead::default())
+                    .await
+            }
+            (Purpose::Page(read_ahead), None) => client.read_page(plan, request, read_ahead).await,
+            (Purpose::Page(_), Some(collection)) => {
+                Box::pin(client.read_checked_page(&collection, plan, request)).await
+            }
+        }
+    }
+
+    /// Adds the objects of a page to the evidence about replicas.
+    fn count_listed(&self, page: &Page) {
+        let Some(collection) = self.client.checked(&self.name) else {
+            return;
+        };
+        let listed = &mut collection.evidence.lock().listed;
+        for key in page
+            .keys
+            .iter()
+            .chain(page.unreadable.iter().map(|it| &it.key))
+        {
+            *listed.entry(key.tenant.clone()).or_default() += 1;
+        }
+    }
+
+    /// Reads the ids of all its tenants, and fails with a transient error if the replica that answers lacks objects.
+    pub(crate) async fn check_replica(&self) -> Result<()> {
+        let (client, name) = (&self.client, &self.name);
+        if client.checked(name).is_none() || client.lists_each_node() {
+            return Ok(());
+        }
+        for tenant in &self.tenants {
+            let (mut after, mut listed) = (None, 0);
+            loop {
+                let read_ahead = &mut ReadAhead::default();
+                let page = match self
+                    .list_in_turn(tenant, after, 1_000, Purpose::Page(read_ahead))
+                    .await
+                {
+                    // The read itself finds the object that is the cause.
+                    Err(error) if is_unreadable(&error) => return Ok(()),
+                    page => page?,
+                };
+                check_order(
+                    &page,
+                    after
+                        .map(|id| Key {
+                            tenant: tenant.clone(),
+                            id,
+                        })
+                        .as_ref(),
+                )?;
+                listed += page.len() as u64;
+                let Some(last) = page.last_given() else { break };
+                after = Some(last.id);
+            }
+            let count = client.count(name, tenant).await?;
+            if count != listed {
+                return Err(Error::transient(format!(
+                    "a replica of `{name}` is stale: it lists {listed} of {count} objects in tenant `{tenant}`"
+                ))
+                .with_hint("pass the address of each node with --node-url"));
+            }
+        }
+        Ok(())
     }
 
     fn read_aheads(&self) -> MutexGuard<'_, HashMap<LaneId, ReadAhead>> {
@@ -201,7 +291,7 @@ impl CollectionSource {
                         .allow_next(end, budget.objects.min(self.cap.load(Ordering::Relaxed)));
                 }
                 let listed = self
-                    .list_in_turn(tenant, after, limit, (self.plan, &mut *read_ahead))
+                    .list_in_turn(tenant, after, limit, Purpose::Page(&mut *read_ahead))
                     .await;
                 let mut page = match listed {
                     Ok(page) => page,
@@ -343,6 +433,7 @@ impl Source for CollectionSource {
         let budget = Budget { objects, ..budget };
         let page = self.page_after(from, until, budget, &mut read_ahead).await;
         if let Ok(page) = &page {
+            self.count_listed(page);
             read_ahead.saw(page);
         }
         self.read_aheads().insert(lane.id, read_ahead);
@@ -370,6 +461,7 @@ impl Source for CollectionSource {
             return Ok(self.unreadable_id(ids, range(lane, cursor)?, reason));
         }
         let page = self.unreadable_after(lane, cursor, reason).await?;
+        page.iter().for_each(|page| self.count_listed(page));
         page.map(|page| self.selection.of(page)).transpose()
     }
 }

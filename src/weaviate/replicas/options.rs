@@ -11,6 +11,23 @@ pub(crate) struct Replicas {
     pub consistency: Consistency,
 }
 
+impl Replicas {
+    /// The options for a second end with these nodes. Without any, it has those of the first end if it is the same
+    /// server.
+    pub fn of_second_end(&self, node_urls: &[String], is_same_server: bool) -> Replicas {
+        let is_shared = node_urls.is_empty() && is_same_server;
+        Replicas {
+            node_urls: if is_shared {
+                &self.node_urls
+            } else {
+                node_urls
+            }
+            .to_vec(),
+            consistency: self.consistency,
+        }
+    }
+}
+
 /// What a read of a replicated collection must show.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -22,4 +39,23 @@ pub(crate) enum Consistency {
     Quorum,
     /// Like `Quorum`, but a result without a proof is incomplete.
     All,
+}
+
+/// The number of replicas that the server asks for one request, of those that are up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::weaviate) enum Level {
+    One = 1,
+    Quorum = 2,
+    All = 3,
+}
+
+impl Level {
+    /// Its name in REST and GraphQL. gRPC uses its number.
+    pub fn name(self) -> &'static str {
+        match self {
+            Level::One => "ONE",
+            Level::Quorum => "QUORUM",
+            Level::All => "ALL",
+        }
+    }
 }

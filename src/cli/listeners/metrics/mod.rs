@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::archive::Assurance;
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Ending, Listener, Slots};
 use crate::cli::output::Clock;
@@ -45,6 +46,8 @@ struct Current {
     written: HashMap<LaneId, Duration>,
     /// The end of a complete job, in Unix seconds. It counts only if nothing fails after it.
     success: Option<(Labels, i64)>,
+    /// True if that job has not proven that it read all replicas.
+    is_unproven: bool,
 }
 
 impl Metrics {
@@ -78,6 +81,9 @@ impl Metrics {
     fn record(&self, current: &mut Current) -> Result<()> {
         if let Some((labels, time)) = current.success.take() {
             self.numbers.succeeded(&labels, time);
+            if current.is_unproven {
+                self.numbers.was_unproven(&labels, time);
+            }
         }
         let Some(file) = &self.file else {
             return Ok(());
@@ -129,6 +135,7 @@ impl Reporter for Metrics {
                 let labels = std::mem::take(&mut current.labels);
                 let is_complete = summary.verdict == Verdict::Complete && !current.is_partial;
                 let time = self.clock.time().as_second();
+                current.is_unproven = Assurance::among(&summary.notes).is_some();
                 current.success = is_complete.then_some((labels, time));
             }
             _ => {}

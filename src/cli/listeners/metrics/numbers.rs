@@ -18,6 +18,8 @@ pub(super) type Labels = Vec<(&'static str, String)>;
 
 /// The time of the last success, which is read back from the file.
 const SUCCESS: &str = "elysiactl_last_success_timestamp_seconds";
+/// The time of the last success whose read of replicas was not proven, which is read back, too.
+const UNPROVEN: &str = "elysiactl_last_unproven_timestamp_seconds";
 
 /// The upper limits of the buckets, in seconds.
 const BATCH_SECONDS: [f64; 12] = [
@@ -35,6 +37,7 @@ pub(super) struct Numbers {
     batch_seconds: Family<Labels, Histogram>,
     commit_seconds: Family<Labels, Histogram>,
     successes: Family<Labels, Gauge>,
+    unproven: Family<Labels, Gauge>,
     memory: Gauge,
     peak_memory: Gauge,
 }
@@ -65,6 +68,7 @@ impl Numbers {
             batch_seconds: Family::new_with_constructor(|| Histogram::new(BATCH_SECONDS)),
             commit_seconds: Family::new_with_constructor(|| Histogram::new(COMMIT_SECONDS)),
             successes: Family::default(),
+            unproven: Family::default(),
             memory: Gauge::default(),
             peak_memory: Gauge::default(),
         };
@@ -108,6 +112,11 @@ impl Numbers {
             SUCCESS,
             "When the last complete job of a collection ended, in Unix time",
             self.successes.clone(),
+        );
+        registry.register(
+            UNPROVEN,
+            "When the last complete job ended that did not prove that it read all replicas, in Unix time",
+            self.unproven.clone(),
         );
         registry.register(
             "elysiactl_memory_bytes",
@@ -161,10 +170,19 @@ impl Numbers {
         gauge.set(time.max(gauge.get()));
     }
 
+    /// Records that a success is unproven, unless a later one is known.
+    pub fn was_unproven(&self, labels: &Labels, time: i64) {
+        let gauge = self.unproven.get_or_create(&of_collection(labels));
+        gauge.set(time.max(gauge.get()));
+    }
+
     /// Takes over the successes in the text of an earlier run.
     pub fn keep_successes(&self, text: &str) {
-        for (labels, time) in text.lines().filter_map(success) {
+        for (labels, time) in text.lines().filter_map(|line| time_in(line, SUCCESS)) {
             self.succeeded(&labels, time);
+        }
+        for (labels, time) in text.lines().filter_map(|line| time_in(line, UNPROVEN)) {
+            self.was_unproven(&labels, time);
         }
     }
 
@@ -193,9 +211,9 @@ impl Numbers {
     }
 }
 
-/// The labels and the time in a line about the last success.
-fn success(line: &str) -> Option<(Labels, i64)> {
-    let rest = line.strip_prefix(SUCCESS)?.strip_prefix("{kind=\"")?;
+/// The labels and the time in a line of this metric.
+fn time_in(line: &str, metric: &str) -> Option<(Labels, i64)> {
+    let rest = line.strip_prefix(metric)?.strip_prefix("{kind=\"")?;
     let (rest, time) = rest.rsplit_once("\"} ")?;
     let (kind, collection) = rest.split_once("\",collection=\"")?;
     let labels = vec![

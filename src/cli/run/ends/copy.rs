@@ -50,7 +50,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     let all = names
         .into_iter()
         .map(|names| options(args, names, reshape.clone()));
-    let mut request = Request::copy(all).limits(run.limits(&args.tuning, Limits::default()));
+    let mut request = Request::copy(all).limits(run.limits(&args.tuning, Limits::default())?);
     request.is_forced = args.force;
     let ends = Connections {
         main: target,

@@ -21,13 +21,28 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::format::Part;
 use crate::retry::Policy;
+use crate::weaviate::Replicas;
 
 pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done> {
     let request = request(run, args).await?;
     let mut session = run.comparing_session()?;
     session.policy.patience = args.patience();
     session.policy.first_contact = None;
-    let found = commands::diff(&session, &request).await?;
+    let first = run.replicas(Replicas::default())?;
+    // Without a server on the first side, --node-url names the nodes of the second.
+    let is_same_server = match (&request.one, &request.two) {
+        (
+            End::Collection {
+                connection: one, ..
+            },
+            End::Collection {
+                connection: two, ..
+            },
+        ) => one.url == two.url,
+        _ => true,
+    };
+    let second = first.of_second_end(&run.target_node_urls()?.unwrap_or_default(), is_same_server);
+    let found = commands::diff_clusters(&session, &request, [&first, &second]).await?;
     let code = found.exit_code();
     run.show_comparison(&found, code)?;
     Ok(Done {
@@ -69,8 +84,14 @@ pub(in crate::cli::run) async fn verify_live(
         None => Policy::default().patience,
         Some(patience) => (!patience.is_zero()).then_some(patience),
     };
-    let skip = args.skip_inactive;
-    let found = commands::verify_live(&session, path, &live, skip, SHOWN).await?;
+    let request = DiffRequest {
+        one: End::Archive(path.to_owned()),
+        two: live,
+        limit: SHOWN,
+        skip_inactive: args.skip_inactive,
+    };
+    let found =
+        commands::verify_cluster(&session, &request, &run.replicas(Replicas::default())?).await?;
     let code = found.exit_code();
     run.show_comparison(&found, code)?;
     Ok(ExitCode(code))

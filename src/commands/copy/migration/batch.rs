@@ -10,17 +10,17 @@ use crate::job::{Bounds, Cursor, Lane};
 use crate::model::Key;
 use crate::pipe::{Masked, Nothing, Page, PropertiesOf, Reject, Sink};
 use crate::retry::Policy;
-use crate::weaviate::{CollectionEraser, CollectionSink, ReferenceSink};
+use crate::weaviate::{CollectionEraser, CollectionSink, Effect, ReferenceSink};
 
 /// Reads changed objects and writes them, by the current definitions of both ends.
-pub(super) struct Copier {
+pub(in crate::commands::copy) struct Copier {
     pub comparison: Comparison,
     objects: CollectionSink,
     references: Option<ReferenceSink>,
 }
 
 /// The outcome of a batch.
-pub(super) struct Copied {
+pub(in crate::commands::copy) struct Copied {
     /// The objects that are complete in the target, with their update times in the source.
     pub written: Vec<(Key, i64)>,
     /// The objects that the target refused.
@@ -42,7 +42,7 @@ impl Copier {
     }
 
     /// Writes the current version of these objects, which must be sorted.
-    pub async fn copy(&self, keys: &[Key]) -> Result<Copied> {
+    pub async fn copy(&self, member: &Member<'_>, keys: &[Key]) -> Result<Copied> {
         let policy = &self.comparison.policy;
         let page = self.comparison.read_source(keys).await?;
         let mut written = page.times()?;
@@ -56,6 +56,14 @@ impl Copier {
             }
             None => Vec::new(),
         };
+        let stored = written
+            .iter()
+            .map(|(key, _)| key)
+            .filter(|key| !rejected.contains(key));
+        member
+            .target
+            .spread(stored.cloned().collect(), Effect::Written)
+            .await?;
         rejected.extend(unlinked.iter().map(|it| &it.key));
         written.retain(|(key, _)| !rejected.contains(key));
         let written = written.into_iter().map(|(key, times)| (key, times.updated));
@@ -93,6 +101,7 @@ impl Copier {
             let stuck = apply(&self.comparison.policy, &eraser, &page).await?;
             page.keys
                 .retain(|key| stuck.iter().all(|it| it.key != *key));
+            target.spread(page.keys.clone(), Effect::Deleted).await?;
         }
         Ok(page.keys)
     }

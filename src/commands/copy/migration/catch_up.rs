@@ -1,30 +1,33 @@
 //! `--catch-up`: copies what applications have changed in the source since it was read, and deletes what they have deleted.
 //!
-//! Each pass compares both ends and handles the differences. Only the source's clock matters: an object is compared if its
-//! update time is not before the start of the pass before. Objects are deleted only in a collection that this job created,
-//! and only after one more look at the source. Every pass can be repeated, so nothing is recorded in between.
+//! Each pass compares both ends and handles the differences. An object is compared if its update time is not that of the
+//! recorded version. Objects are deleted only in a collection that this job created, and only after one more look at the
+//! source. Every pass can be repeated.
 //!
 //! Rejected objects are tried again after each pass: they may have needed a new property, or a new object to refer to.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 
-use crate::commands::copy::changes::{Change, Changes, Comparison, GROUP, SKEW, Versions};
+use crate::commands::assurance::{ReadCounts, ReplicaCheck};
+use crate::commands::copy::changes::{Change, Changes, Comparison, GROUP};
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::plan::alias;
+use crate::commands::copy::request::block_writes;
 use crate::commands::copy::tenants::SourceTenants;
-use crate::commands::key_merge::KeyStream;
+use crate::commands::key_merge::{KeyMerge, Pair};
 use crate::commands::reconcile::InOrder;
-use crate::error::Result;
+use crate::commands::versions::{Version, Versions};
+use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Bounds;
-use crate::model::{CollectionName, Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::pipe::Reject;
-use crate::sync::Mutex;
 use crate::weaviate::{CollectionSource, ReadPlan, TenantState, TenantStatus, Wanted};
 
 /// How often a pass starts again because a tenant was deleted or deactivated while it was read.
@@ -36,10 +39,16 @@ const PARTS: usize = 4;
 pub(super) struct CatchUp<'a> {
     pub member: &'a Member<'a>,
     pub facts: &'a MemberFacts,
-    /// The start of the last pass by the source's clock. All that is older is copied or rejected.
-    since: i64,
-    /// What the target had after the last pass.
-    copied: Versions,
+    /// The start of the last pass by the source's clock; the largest possible time while the source cannot change.
+    started: i64,
+    /// What the target has.
+    copied: Arc<Versions>,
+    /// True if every object of the target is among these versions.
+    knows_target: bool,
+    /// The definition of the source to which the versions belong.
+    definition: Definition,
+    /// Why the last pass is not proven to have seen every replica, if it had blocked writes.
+    pub unproven: Option<Error>,
     /// The tenants that the last pass compared.
     compared: Vec<Tenant>,
     /// The objects to try again, with the reason of their last failure.
@@ -54,11 +63,19 @@ pub(super) struct CatchUp<'a> {
 
 impl<'a> CatchUp<'a> {
     pub fn new(member: &'a Member<'a>, facts: &'a MemberFacts) -> Result<Self> {
+        let copied = member.versions()?;
+        if member.is_to_be_verified()? && block_writes(&member.target.folder.state()?)?.is_some() {
+            // So all contents are compared before the block, and no alias leads to a copy that the verification rejects.
+            copied.clear()?;
+        }
         Ok(CatchUp {
             member,
             facts,
-            since: member.began,
-            copied: Versions::none(),
+            started: member.began,
+            copied: Arc::new(copied),
+            knows_target: false,
+            definition: member.source_definition.clone(),
+            unproven: None,
             compared: Vec::new(),
             rejected: member.reject_reasons()?,
             is_stuck: false,
@@ -119,15 +136,14 @@ impl<'a> CatchUp<'a> {
             return Ok(());
         }
         let (began, copier) = (Instant::now(), self.follow_definition().await?);
-        self.copied.add_uncertain(&keys);
+        self.copied.set(&keys, Version::Uncertain)?;
         for some in keys.chunks(GROUP) {
             let unreadable = copier.comparison.unreadable_among(some).await?;
             let mut readable = some.to_vec();
             readable.retain(|key| unreadable.iter().all(|it| it.key != *key));
             self.is_stuck |= !unreadable.is_empty();
             self.reject(unreadable);
-            let written = self.copy_again(&copier, &readable).await?;
-            self.copied.add(written, self.since);
+            self.copy_again(&copier, &readable).await?;
         }
         self.current.milliseconds += millis(began.elapsed());
         Ok(())
@@ -160,8 +176,12 @@ impl<'a> CatchUp<'a> {
         let time = policy.run("read the server's time", || {
             self.member.source.server_time()
         });
-        // Without the server's time, everything since the start of the copy is compared again.
-        let started = time.await?.unwrap_or(self.since);
+        let time = time.await?.unwrap_or(self.member.began);
+        let is_still = self
+            .member
+            .source
+            .is_blocked(&self.member.request.collection);
+        self.started = if is_still { i64::MAX } else { time };
         let before = self.done.tenants.created.clone();
         let tenants = self.follow_tenants().await?;
         let created = &self.done.tenants.created - &before;
@@ -171,26 +191,58 @@ impl<'a> CatchUp<'a> {
         if tenants.active.iter().any(|tenant| {
             self.compared.binary_search(tenant).is_err() && !created.contains(tenant.as_str())
         }) {
-            (self.since, self.copied.are_complete) = (self.member.began, false);
+            self.knows_target = false;
         }
         self.compared = tenants.active;
-        let mut copier = self.follow_definition().await?;
-        let copied = std::mem::replace(&mut self.copied, Versions::none());
-        // Nothing else writes to a new collection, so the source alone shows what was changed.
-        if self.current.writes_blocked && copied.are_complete && !self.member.request.merge {
-            self.pass_over_source(&copier, copied).await?;
-        } else {
-            copier.comparison.copied = copied;
-            self.pass_over_both(&copier, started).await?;
+        let (copier, member) = (self.follow_definition().await?, self.member);
+        let (name, waiting) = (&member.request.collection, policy.apart());
+        if self.current.writes_blocked {
+            let mut counts = ReadCounts::new(&waiting, &member.source, name, self.compared.clone());
+            counts.begin().await?;
+            self.handle_changes(&copier).await?;
+            self.unproven = match counts.require_proof().await {
+                Err(error) if error.kind() != Kind::Exhausted => return Err(error),
+                proof => proof.err(),
+            };
+            return Ok(());
         }
-        self.since = started;
+        let mut check = ReplicaCheck::new(
+            session,
+            &waiting,
+            &member.source,
+            name,
+            self.compared.clone(),
+        );
+        loop {
+            check.begin().await?;
+            self.handle_changes(&copier).await?;
+            if check.end().await?.is_break() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn handle_changes(&mut self, copier: &Copier) -> Result<()> {
+        let knew_target = std::mem::take(&mut self.knows_target);
+        // Nothing else writes to a new collection, so the source alone shows what was changed.
+        if self.current.writes_blocked && knew_target && !self.member.request.merge {
+            self.pass_over_source(copier).await?;
+        } else {
+            self.pass_over_both(copier).await?;
+        }
+        self.knows_target = true;
         Ok(())
     }
 
     /// Adds new properties of the source to the target.
-    async fn follow_definition(&self) -> Result<Copier> {
+    async fn follow_definition(&mut self) -> Result<Copier> {
         let member = self.member;
         let mut now = member.definitions().await?;
+        if now.has_other_vectors_than(&self.definition)? {
+            self.copied.clear()?;
+            self.knows_target = false;
+        }
+        self.definition = now.source.clone();
         let new = member.new_properties(self.facts, &now)?;
         if !new.is_empty() {
             member.source_guard.check().await?;
@@ -206,20 +258,18 @@ impl<'a> CatchUp<'a> {
             member.session.reporter.event(&Event::Note(&note));
         }
         let comparison = Comparison {
-            began: self.since,
-            shows_equal: true,
+            copied: Some(self.copied.clone()),
             rejected: self.rejected.keys().cloned().collect(),
             ..member.comparison(&now, &self.compared)?
         };
         Copier::new(member, &now, comparison)
     }
 
-    /// Lists both ends, and remembers what the target has afterwards.
-    async fn pass_over_both(&mut self, copier: &Copier, started: i64) -> Result<()> {
+    /// Lists both ends.
+    async fn pass_over_both(&mut self, copier: &Copier) -> Result<()> {
         let mut differences = copier.comparison.differences();
-        let mut versions = Versions::since(started - SKEW);
         while let Some(found) = differences.next().await? {
-            versions.add(found.equal, started);
+            self.record(found.equal)?;
             let (mut changed, mut deleted) = (Vec::new(), Vec::new());
             for (key, change) in found.changed {
                 match change {
@@ -228,57 +278,58 @@ impl<'a> CatchUp<'a> {
                 }
             }
             changed.sort();
-            versions.add_uncertain(&changed);
-            versions.add_uncertain(&deleted);
-            versions.add(self.copy_again(copier, &changed).await?, started);
-            for key in &self.delete(copier, &deleted).await? {
-                versions.take(key);
-            }
+            self.copy_again(copier, &changed).await?;
+            self.delete(copier, &deleted).await?;
         }
-        self.copied = versions;
         Ok(())
     }
 
-    /// Lists only the source and compares it with what the target has according to the last pass. This takes half the
-    /// time, which matters while writes are blocked.
-    async fn pass_over_source(&mut self, copier: &Copier, copied: Versions) -> Result<()> {
-        let copied = Mutex::new(copied);
+    /// Lists only the source and compares it with the recorded versions. This takes half the time, which matters while
+    /// writes are blocked.
+    async fn pass_over_source(&mut self, copier: &Copier) -> Result<()> {
         let parts = parts_of(&self.compared).into_iter();
-        let lists = parts.map(|part| self.list_changed(&copier.comparison, part, &copied));
-        let changed = try_join_all(lists).await?;
-        for some in changed.concat().chunks(GROUP) {
+        let lists = parts.map(|part| self.list_changed(&copier.comparison, part));
+        let parts = try_join_all(lists).await?;
+        for some in parts.iter().flat_map(|part| part.changed.chunks(GROUP)) {
             self.copy_again(copier, some).await?;
         }
-        let left_over = std::mem::replace(&mut *copied.lock(), Versions::none());
-        let mut deleted = left_over.into_rest();
-        // Deleted tenants are gone from the target, too.
-        deleted.retain(|key| self.compared.binary_search(&key.tenant).is_ok());
-        for some in deleted.chunks(GROUP) {
+        for some in parts.iter().flat_map(|part| part.deleted.chunks(GROUP)) {
             self.delete(copier, some).await?;
         }
         Ok(())
     }
 
-    /// The objects in a part of the source of which the target has no or another version.
-    async fn list_changed(
-        &self,
-        comparison: &Comparison,
-        (tenants, bounds): (Vec<Tenant>, Bounds),
-        copied: &Mutex<Versions>,
-    ) -> Result<Vec<Key>> {
+    async fn list_changed(&self, comparison: &Comparison, part: Part) -> Result<ChangedKeys> {
         let (client, name) = (&self.member.source, &self.member.request.collection);
         let plan = ReadPlan::choose(client, &self.member.source_definition, Wanted::Keys)?;
-        let source = CollectionSource::new(client.clone(), name.clone(), tenants, plan)
-            .only(self.member.selection.clone());
-        let mut listed = InOrder::of(&comparison.policy, &source, vec![bounds]);
-        let mut changed = Vec::new();
-        while let Some((key, times)) = listed.next().await? {
-            let version = copied.lock().take(&key);
-            if version != Some(times.updated) && !comparison.rejected.contains(&key) {
-                changed.push(key);
+        let source =
+            CollectionSource::new(client.clone(), name.clone(), self.compared.clone(), plan)
+                .only(self.member.selection.clone());
+        let Part { after, until } = part;
+        let copied = self.copied.between(after.clone(), until.clone());
+        let listed = InOrder::of(
+            &comparison.policy,
+            &source,
+            vec![Bounds::Keys { after, until }],
+        );
+        let (mut keys, mut found) = (KeyMerge::new(copied, listed), ChangedKeys::default());
+        while let Some((key, pair)) = keys.next().await? {
+            match pair {
+                // Deleted tenants are gone from the target, too.
+                Pair::First(_) if self.compared.binary_search(&key.tenant).is_err() => {}
+                Pair::First(_) => found.deleted.push(key),
+                Pair::Both(version, now) if version == Version::Updated(now.updated) => {}
+                _ if comparison.rejected.contains(&key) => {}
+                _ => found.changed.push(key),
             }
         }
-        Ok(changed)
+        Ok(found)
+    }
+
+    /// Records that the target has these objects, each with its update time in the source.
+    fn record(&self, objects: Vec<(Key, i64)>) -> Result<()> {
+        let version = |(key, updated)| (key, Version::read_after(updated, self.started));
+        self.copied.add(objects.into_iter().map(version))
     }
 
     /// Creates new tenants in the target, and deletes those that the source no longer has. Returns the others.
@@ -313,14 +364,14 @@ impl<'a> CatchUp<'a> {
         policy.run("list tenants", look).await
     }
 
-    /// Writes the current version of these objects, which must be sorted; returns the update time of each that was
-    /// written.
-    async fn copy_again(&mut self, copier: &Copier, keys: &[Key]) -> Result<Vec<(Key, i64)>> {
+    /// Writes the current version of these objects, which must be sorted.
+    async fn copy_again(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
         self.member.session.stop.check()?;
         if keys.is_empty() {
-            return Ok(Vec::new());
+            return Ok(());
         }
-        let copied = copier.copy(keys).await?;
+        self.copied.set(keys, Version::Uncertain)?;
+        let copied = copier.copy(self.member, keys).await?;
         self.current.copied += copied.written.len() as u64;
         self.is_stuck |= !copied.refused.is_empty();
         for key in keys {
@@ -331,9 +382,13 @@ impl<'a> CatchUp<'a> {
         if self.current.writes_blocked {
             let mut others = keys.to_vec();
             others.retain(|key| !self.rejected.contains_key(key));
-            self.left.add(copier.comparison.count_among(&others).await?);
+            let left = copier.comparison.count_among(&others).await?;
+            self.left.add(left);
+            if !left.are_none() {
+                return Ok(());
+            }
         }
-        Ok(copied.written)
+        self.record(copied.written)
     }
 
     fn reject(&mut self, rejects: Vec<Reject>) {
@@ -341,26 +396,31 @@ impl<'a> CatchUp<'a> {
             .extend(rejects.into_iter().map(|it| (it.key, it.reason)));
     }
 
-    /// Deletes objects that the source no longer has, and returns them. A merge keeps them.
-    async fn delete(&mut self, copier: &Copier, keys: &[Key]) -> Result<Vec<Key>> {
+    /// Deletes objects that the source no longer has. A merge keeps them.
+    async fn delete(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
-            return Ok(Vec::new());
+            return Ok(());
         }
+        self.copied.set(keys, Version::Uncertain)?;
         let deleted = match self.member.request.merge {
             true => Vec::new(),
             false => copier.delete(self.member, keys).await?,
         };
         self.current.deleted += deleted.len() as u64;
         if self.current.writes_blocked {
-            self.left.removed += copier.comparison.count_in_target(keys).await?;
+            let left = copier.comparison.count_in_target(keys).await?;
+            self.left.removed += left;
+            if left > 0 {
+                return Ok(());
+            }
         }
-        Ok(deleted)
+        self.copied.set(&deleted, Version::Deleted)
     }
 }
 
 impl Member<'_> {
     /// True if applications already use the target.
-    pub(super) async fn alias_leads_to_target(&self) -> Result<bool> {
+    pub(in crate::commands::copy) async fn alias_leads_to_target(&self) -> Result<bool> {
         let Some(alias) = self.alias()? else {
             return Ok(false);
         };
@@ -376,20 +436,34 @@ pub(super) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// A range of keys.
+struct Part {
+    after: Option<Key>,
+    until: Option<Key>,
+}
+
+/// The objects of a part of which the target has no or another version, and those that only the target has.
+#[derive(Default)]
+struct ChangedKeys {
+    changed: Vec<Key>,
+    deleted: Vec<Key>,
+}
+
 /// Parts of a collection that are listed in parallel: ranges of ids, or some of the tenants each.
-fn parts_of(tenants: &[Tenant]) -> Vec<(Vec<Tenant>, Bounds)> {
-    if tenants != [Tenant::NONE] {
+fn parts_of(tenants: &[Tenant]) -> Vec<Part> {
+    let borders: Vec<Key> = if tenants == [Tenant::NONE] {
+        let id = |part: u128| ObjectId::from_u128((u128::MAX / PARTS as u128 + 1) * part - 1);
+        (1..PARTS as u128).map(|part| Key::of(id(part))).collect()
+    } else {
         let some = tenants.chunks(tenants.len().div_ceil(PARTS).max(1));
-        return some.map(|some| (some.to_vec(), Bounds::ALL_KEYS)).collect();
-    }
-    let border = |part: usize| {
-        let id = u128::MAX / PARTS as u128 * part as u128;
-        (part > 0 && part < PARTS).then(|| Key::of(ObjectId::from_u128(id)))
+        let end = |tenant: &Tenant| Key {
+            tenant: tenant.clone(),
+            id: ObjectId::MAX,
+        };
+        some.filter_map(|some| some.last().map(end)).collect()
     };
-    let range = |part: usize| Bounds::Keys {
-        after: border(part),
-        until: border(part + 1),
-    };
-    let ranges = (0..PARTS).map(range);
-    ranges.map(|range| (vec![Tenant::NONE], range)).collect()
+    let borders = borders.into_iter().map(Some);
+    let afters = [None].into_iter().chain(borders.clone());
+    let parts = afters.zip(borders.chain([None]));
+    parts.map(|(after, until)| Part { after, until }).collect()
 }

@@ -7,6 +7,7 @@
 
 use std::time::{Duration, Instant};
 
+use crate::archive::Assurance;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::catch_up::{CatchUp, millis};
@@ -15,7 +16,7 @@ use crate::commands::copy::migration::rounds::{Participant, Rounds};
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::identity::replicas;
-use crate::commands::obligations::blocked_writes::WriteBlock;
+use crate::commands::obligations::blocked_writes::{WriteBlock, is_block};
 use crate::commands::obligations::{self, drain};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -27,6 +28,12 @@ use crate::weaviate::version_numbers;
 
 /// In the job's state: the result of the last pass, as JSON.
 const PASSED: Note<String> = Note::named("cut over");
+/// In the job's state: what the block has broken in the source.
+pub(in crate::commands::copy) const DAMAGE: Note<String> = Note::named("damage by block");
+/// How often writes are blocked if the last pass is not proven to have seen every replica.
+const MAX_BLOCKS: u32 = 3;
+/// How many passes of one block may leave differences that a further pass could remove.
+const MAX_BLOCKED_PASSES: u32 = 3;
 
 /// Ends with sources that accept writes again, whatever happens. Only after success they may stay blocked.
 pub(in crate::commands::copy) async fn cut_over(
@@ -50,6 +57,11 @@ pub(in crate::commands::copy) async fn cut_over(
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
+        if let Err(error) = member.note_damage().await {
+            member.session.warn(&format!(
+                "cannot check the definition after the block: {error}"
+            ));
+        }
         ended = ended.and(match stays {
             true => member.leave_blocked().await,
             false => member.allow_writes().await,
@@ -146,11 +158,33 @@ async fn copy_last_changes(
         member.prepare_for_applications().await?;
         drain_time = drain_time.max(member.drain_time().await?);
     }
-    let source_time = first.source.server_time().await?.unwrap_or_default();
-    let target_time = first.target.client.server_time().await?.unwrap_or_default();
-    left_blocked::start_clock(&first.target.folder)?;
-    let began = Instant::now();
-    last_round(&members, &mut rounds, at_most).await?;
+    let mut attempts = 0;
+    let (source_time, target_time, began) = loop {
+        let source_time = first.source.server_time().await?.unwrap_or_default();
+        let target_time = first.target.client.server_time().await?.unwrap_or_default();
+        left_blocked::start_clock(&first.target.folder)?;
+        let began = Instant::now();
+        let Some(unproven) = last_round(&members, &mut rounds, at_most).await? else {
+            break (source_time, target_time, began);
+        };
+        attempts += 1;
+        if attempts == MAX_BLOCKS {
+            return Err(unproven.with_kept("the source accepts writes, and no alias was changed"));
+        }
+        first.session.warn(&format!(
+            "{unproven}; writes are allowed, and blocked again later"
+        ));
+        for member in &members {
+            member.allow_writes().await?;
+        }
+        rounds.until_small().await?;
+    };
+    for member in &members {
+        let is_replicated = member.source.checks_replicas(&member.request.collection);
+        member
+            .assurance()
+            .set(is_replicated.then_some(Assurance::Proven))?;
+    }
     let mut results = Vec::new();
     for passes in &mut rounds.members {
         passes.left.uncounted = passes.member.uncounted()?;
@@ -195,13 +229,19 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
 }
 
 /// Blocks writes and copies what is left. If writes were accepted in the meantime, starts again, as long as there is time.
+/// Returns why the pass is not proven to have seen every replica, if it is not.
 async fn last_round(
     members: &[&Member<'_>],
     rounds: &mut Rounds<'_>,
     at_most: Duration,
-) -> Result<()> {
+) -> Result<Option<Error>> {
     let deadline = tokio::time::Instant::now() + at_most;
+    let is_replicated = members
+        .iter()
+        .any(|it| it.source.checks_replicas(&it.request.collection));
+    let mut passes = 0;
     loop {
+        passes += 1;
         for member in members {
             // Not limited in time: a request that is given up could still block a shard later.
             member
@@ -215,13 +255,21 @@ async fn last_round(
                 words(at_most)
             )));
         };
-        handled?;
+        let handled = handled?;
         let mut is_exact = true;
         for member in members {
             is_exact &= member.is_still_blocked(&member.policy_for(at_most)).await?;
         }
-        if is_exact {
-            return Ok(());
+        if !is_exact {
+            continue;
+        }
+        if let Some(unproven) = rounds.members.iter_mut().find_map(|it| it.unproven.take()) {
+            return Ok(Some(unproven));
+        }
+        // A replica may finish a write after the block, so only a pass without changes shows that none is left.
+        let differs = rounds.members.iter().any(|it| !it.left.are_none());
+        if !is_replicated || handled == 0 || differs && passes >= MAX_BLOCKED_PASSES {
+            return Ok(None);
         }
     }
 }
@@ -258,6 +306,7 @@ pub(in crate::commands::copy) async fn switch_aliases(
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.lost_anyway(job, facts)?.is_empty();
+        is_complete &= member.assurance().verdict()? == Verdict::Complete;
         if member.is_to_be_verified()? {
             is_complete &= facts.verification()?.verdict == Verdict::Complete;
         }
@@ -332,6 +381,18 @@ impl Member<'_> {
             folder: &self.target.folder,
             name: &self.request.collection,
         }
+    }
+
+    async fn note_damage(&self) -> Result<()> {
+        let is_blocked = self.target.folder.obligations()?.iter().any(is_block);
+        if is_blocked && let Some(damage) = self.write_block().damage().await? {
+            self.session.warn(&damage);
+            let note = DAMAGE.of_member(self.number);
+            self.target
+                .folder
+                .update_state(|state| note.set(state, &damage))?;
+        }
+        Ok(())
     }
 
     async fn allow_writes(&self) -> Result<()> {

@@ -3,12 +3,12 @@
 //! The collections of a group move together. Their changes are copied in rounds, their writes are blocked at the same
 //! time, and aliases are switched only if every collection is complete.
 
-mod batch;
+pub(super) mod batch;
 mod catch_up;
 mod cut_over;
 pub(super) mod left_blocked;
 pub(super) mod pause;
 mod rounds;
 
-pub(super) use cut_over::{cut_over, switch_aliases};
+pub(super) use cut_over::{DAMAGE, cut_over, switch_aliases};
 pub(super) use rounds::{Participant, catch_up};

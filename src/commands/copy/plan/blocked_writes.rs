@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::commands::assurance::check_provable;
 use crate::commands::copy::looked::Looked;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
@@ -12,7 +13,8 @@ use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
 /// To block a shard and to release it. Several are changed in parallel.
 const PER_SHARD: Duration = Duration::from_millis(2);
 
-/// Estimates how long writes are refused, if they are blocked. All collections wait for the last one.
+/// Estimates how long writes are refused, if they are blocked. All collections wait for the last one. Refuses a
+/// source whose last pass could not be proven.
 pub(in crate::commands::copy) async fn estimate(
     session: &Session,
     group: &mut [Looked],
@@ -22,6 +24,8 @@ pub(in crate::commands::copy) async fn estimate(
     }
     let mut time = Duration::ZERO;
     for looked in &*group {
+        let (source, name) = (&looked.ends.source, &looked.request.collection);
+        check_provable(session, source, name, "--block-writes").await?;
         time = time.saturating_add(time_of_pass(session, looked).await?);
     }
     group.iter_mut().for_each(|it| it.blocked_for = Some(time));

@@ -5,6 +5,7 @@ pub(super) mod blocked_writes;
 pub(super) mod dry_run;
 pub(super) mod questions;
 
+use crate::commands::copy::expiry::restart_of_lifetimes;
 use crate::commands::copy::looked::Looked;
 use crate::commands::lookup;
 use crate::commands::source::Inactive;
@@ -52,6 +53,12 @@ pub(in crate::commands::copy) fn plan_with(
     }
     if request.skip_references {
         plan.field("cross-references", "left out");
+    }
+    if let Ok(Some(words)) = restart_of_lifetimes(&looked.fitted.definition) {
+        plan.field(
+            "time to live",
+            format!("expired objects are left out; {words}"),
+        );
     }
     plan.field("conflicts", conflicts);
     if let Some(alias) = &request.switch_alias {

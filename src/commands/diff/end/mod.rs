@@ -13,8 +13,10 @@ use std::sync::{Arc, OnceLock};
 use look::{look_archived, look_live};
 use ranges::ranges_of;
 
-use crate::archive::Archive;
+use crate::archive::{Archive, Assurance};
+use crate::commands::assurance::{ReplicaCheck, warn_of_unproven};
 use crate::commands::diff::reading::Feed;
+use crate::commands::diff::report::Comparison;
 use crate::commands::diff::{PAGE, sort};
 use crate::commands::identity::{Doubt, Marks, Same, ask};
 use crate::commands::lookup;
@@ -27,7 +29,9 @@ use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::pipe::{Budget, Selection, Source as _};
 use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, Connection, ReadPlan, Role};
+use crate::weaviate::{
+    Client, CollectionSource, Connection, Consistency, ReadPlan, Replicas, Role,
+};
 pub(super) use scope::Scope;
 
 /// When tenants are read in parallel, up to six pages are in memory and four more may be in transit.
@@ -86,16 +90,11 @@ struct Live {
 }
 
 impl Seen {
-    pub async fn look(session: &Session, end: &End, role: Role) -> Result<Self> {
+    pub async fn look(session: &Session, end: &End, replicas: &Replicas) -> Result<Self> {
         match end {
             End::Collection { connection, name } => {
-                let connection = Connection {
-                    // One replica is enough for a comparison; the result says so.
-                    allow_degraded: true,
-                    ..Connection::clone(connection)
-                };
-                let client = Arc::new(Client::new(&connection, role)?);
-                look_live(session, client, name).await
+                let client = Client::new(connection, Role::Source)?.with_replicas(replicas)?;
+                Seen::of_collection(session, &client, name).await
             }
             End::Archive(path) => {
                 let archive = Archive::open_by(path, &session.context().policy)?;
@@ -105,6 +104,16 @@ impl Seen {
                 Ok(Seen::of_archive(archive))
             }
         }
+    }
+
+    /// A collection at the server of `client`.
+    pub async fn of_collection(
+        session: &Session,
+        client: &Client,
+        name: &CollectionName,
+    ) -> Result<Self> {
+        // A majority of the replicas is enough for a comparison; the result says so.
+        look_live(session, Arc::new(client.allowing_degraded()?), name).await
     }
 
     pub fn of_archive(archive: Archive) -> Self {
@@ -134,6 +143,49 @@ impl Seen {
         match &self.holds {
             Holds::Live(live) => live.client.degraded(),
             Holds::Archived(_) => None,
+        }
+    }
+
+    /// The check of a live end's replicas, for the tenants in the scope.
+    pub fn replica_check<'a>(
+        &'a self,
+        session: &'a Session,
+        policy: &'a Policy,
+        scope: &Scope,
+    ) -> Option<ReplicaCheck<'a>> {
+        let Holds::Live(live) = &self.holds else {
+            return None;
+        };
+        let tenants = in_scope(&live.tenants, scope).collect();
+        Some(ReplicaCheck::new(
+            session,
+            policy,
+            &live.client,
+            &live.name,
+            tenants,
+        ))
+    }
+
+    /// Adds to the result that the read of a live end is not proven. It is incomplete if a proof was demanded.
+    pub fn note_unproven(
+        &self,
+        session: &Session,
+        assurance: Assurance,
+        warns: bool,
+        found: &mut Comparison,
+    ) {
+        let Holds::Live(live) = &self.holds else {
+            return;
+        };
+        if warns && assurance == Assurance::Unproven {
+            warn_of_unproven(session, &live.client, &live.name);
+        }
+        found.notes.push(format!("{}: {assurance}", self.title));
+        if live.client.replicas().consistency == Consistency::All {
+            found.left_out.push(format!(
+                "objects that only other replicas of {} may have",
+                self.title
+            ));
         }
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 
-use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::error::Result;
@@ -12,8 +11,7 @@ use crate::weaviate::grpc::{Grpc, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::page::{Place, ReadPage, ReadPlan};
-use crate::weaviate::read::search_page::{FoundPage, Parts};
-use crate::weaviate::wire::protobuf::Add;
+use crate::weaviate::read::search_page::{FoundPage, Parts, with_ids};
 
 /// The number of objects that are requested one by one at the same time.
 const AT_ONCE: usize = 8;
@@ -32,10 +30,20 @@ impl Client {
             after: None,
             limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
         };
+        let replicated = self.checked(collection).map(|it| it.settings());
         let mut page = match (plan, self.grpc()) {
-            (ReadPlan::Grpc, Some(grpc)) => {
+            (ReadPlan::Grpc, Some(grpc)) if replicated.is_none_or(|it| !it.deletes_on_conflict) => {
+                let mut lists = Vec::new();
+                if replicated.is_some() {
+                    lists.push(
+                        self.stamps_of_these(self.highest_level(), &request, keys)
+                            .await?,
+                    );
+                }
                 let found = self.find_these(grpc, &request, keys).await?;
-                self.mend(ReadPage::of_found(found), &request).await?
+                let mut page = self.mend(ReadPage::of_found(found), &request).await?;
+                self.keep_agreed(&mut page, &lists);
+                page
             }
             _ => ReadPage::empty(),
         };
@@ -68,32 +76,4 @@ impl Client {
         let reply = self.call(grpc, Method::Search, with_ids(&search, keys));
         FoundPage::parse(reply.await?, request.tenant)
     }
-}
-
-impl ReadPage {
-    fn empty() -> Self {
-        ReadPage {
-            objects: Vec::new(),
-            listed: None,
-            found: None,
-            given: 0,
-            last_given: None,
-        }
-    }
-}
-
-/// Adds a filter to an encoded SearchRequest.
-fn with_ids(search: &[u8], keys: &[Key]) -> Bytes {
-    const CONTAINS_ANY: u64 = 12;
-    let mut message = search.to_vec();
-    message.add_message(40, |filter| {
-        filter.add_number(1, CONTAINS_ANY);
-        filter.add_message(9, |texts| {
-            for key in keys {
-                texts.add_bytes(1, key.id.to_string().as_bytes());
-            }
-        });
-        filter.add_message(20, |target| target.add_bytes(1, b"_id"));
-    });
-    message.into()
 }

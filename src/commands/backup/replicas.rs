@@ -1,0 +1,93 @@
+//! What a backup does about the replicas of its collection: it waits for stale ones where it cannot read twice, and
+//! records whether its read is proven.
+
+use crate::archive::Assurance;
+use crate::commands::assurance::{Record, list_until_settled};
+use crate::commands::backup::job::Backup;
+use crate::commands::obligations::blocked_writes::is_block;
+use crate::error::Result;
+use crate::job::{Job, Verdict};
+use crate::journal::Note;
+use crate::model::Tenant;
+use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
+
+/// In the job's state: true if every run so far has compared its pages with other replicas.
+const CHECKED: Note<bool> = Note::named("pages checked");
+
+impl Backup<'_> {
+    pub(super) fn assurance(&self) -> Record<'_> {
+        Record {
+            session: self.session,
+            client: &self.client,
+            name: &self.request.collection,
+            folder: &self.folder,
+            member: 0,
+        }
+    }
+
+    /// Lists the ids until no replica is seen to be stale. Nothing is repaired during a block, and what was sent to a
+    /// pipe cannot be read again.
+    pub(super) async fn heal_replicas(&self) -> Result<()> {
+        let (client, name) = (&self.client, &self.request.collection);
+        let is_needed = self.request.block_writes.is_some() || self.request.delivery.is_some();
+        let is_blocked = self.folder.obligations()?.iter().any(is_block);
+        if !is_needed || is_blocked || !client.checks_replicas(name) {
+            return Ok(());
+        }
+        let active: Vec<Tenant> = self.seen.active().cloned().collect();
+        let plan = ReadPlan::choose(client, &self.definition_at_start()?, Wanted::Keys)?;
+        let source = CollectionSource::new(client.clone(), name.clone(), active.clone(), plan);
+        list_until_settled(self.session, client, name, active, &source).await
+    }
+
+    /// Call it before this run reads its first page.
+    pub(super) fn begin_reading(&self, job: &Job) -> Result<()> {
+        let name = &self.request.collection;
+        self.client.clear_evidence(name);
+        let is_checked = self.client.checks_replicas(name);
+        if self.client.replication(name).is_some() && (job.receipts.is_empty() || !is_checked) {
+            self.folder
+                .update_state(|state| CHECKED.set(state, &is_checked))?;
+        }
+        Ok(())
+    }
+
+    /// Records what the pages and the counts prove. If nothing, the ids are listed again later; but a block ends before
+    /// that, so a blocked backup starts over. `counted` and `read` are the numbers of objects in the active tenants, the
+    /// first only if it is the same before and after the read.
+    pub(super) fn judge_reading(&self, counted: Option<u64>, read: u64) -> Result<()> {
+        let (client, name) = (&self.client, &self.request.collection);
+        let record = self.assurance();
+        if client.replication(name).is_none() || self.request.schema_only || record.get()?.is_some()
+        {
+            return Ok(());
+        }
+        if CHECKED.of(&self.folder.state()?)? != Some(true) {
+            return record.set(Some(Assurance::OneReplica));
+        }
+        let evidence = client.evidence(name);
+        let has_all_ids = !evidence.needs_count && self.resumed == 0;
+        let is_counted =
+            counted == Some(read) && client.counts_majority() && evidence.lacking.is_none();
+        if !evidence.is_unchecked && (has_all_ids || is_counted) {
+            return record.set(Some(Assurance::Proven));
+        }
+        if self.request.block_writes.is_none() {
+            return Ok(());
+        }
+        self.ask_for_another_reading(counted.map_or(1, |counted| counted.abs_diff(read).max(1)))?;
+        record.set(Some(Assurance::Unproven))
+    }
+
+    /// Why the archive is incomplete, if it needs a proof and has none.
+    pub(super) fn missing_proof(&self) -> Result<Option<String>> {
+        let record = self.assurance();
+        let is_needed =
+            self.request.block_writes.is_some() || record.verdict()? != Verdict::Complete;
+        let why = "it is not proven that the archive has the objects of all replicas";
+        Ok(record
+            .sentence()?
+            .filter(|_| is_needed)
+            .map(|_| why.to_owned()))
+    }
+}

@@ -1,0 +1,70 @@
+//! What a copy does about replicas: it copies what a stale replica of the source did not list, and makes its writes reach
+//! every replica of the target.
+
+use crate::commands::assurance::Record;
+use crate::commands::copy::changes::{Change, Comparison};
+use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::member::{Definitions, Member};
+use crate::commands::copy::migration::batch::Copier;
+use crate::commands::key_merge::KeyStream;
+use crate::commands::reconcile::InOrder;
+use crate::error::Result;
+use crate::event::Event;
+use crate::job::{Bounds, Job};
+use crate::model::Key;
+use crate::weaviate::{ReadPlan, Wanted};
+
+impl Member<'_> {
+    pub(super) fn assurance(&self) -> Record<'_> {
+        Record {
+            session: self.session,
+            client: &self.source,
+            name: &self.request.collection,
+            folder: &self.target.folder,
+            member: self.number,
+        }
+    }
+
+    /// Returns once every replica of the target has what the first passes wrote.
+    pub(super) async fn spread_written(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+        let versions = self.versions()?;
+        let (mut recorded, mut count) = (versions.between(None, None), 0);
+        while recorded.next().await?.is_some() {
+            count += 1;
+        }
+        // Unlike a listing, the versions include objects that were deleted from the source since.
+        self.target.spread_all(versions.between(None, None)).await?;
+        if count >= job.tally_of(self.number).accepted {
+            return Ok(());
+        }
+        let plan = ReadPlan::choose(&self.source, &self.source_definition, Wanted::Keys)?;
+        let source = self.source(&self.copied(facts)?, plan).without_counts();
+        let policy = self.session.context().policy;
+        self.target
+            .spread_all(InOrder::of(&policy, &source, vec![Bounds::ALL_KEYS]))
+            .await
+    }
+
+    /// Copies the objects that only the source has, and returns their number.
+    pub(super) async fn copy_missing(
+        &self,
+        now: &Definitions,
+        comparison: Comparison,
+    ) -> Result<u64> {
+        let doing = "copy the objects that were not listed before";
+        self.session.reporter.event(&Event::Stage { doing });
+        let copier = Copier::new(self, now, comparison)?;
+        let (mut differences, mut copied) = (copier.comparison.differences(), 0);
+        while let Some(found) = differences.next().await? {
+            let missing = found.changed.into_iter();
+            let missing =
+                missing.filter(|(_, change)| matches!(change, Change::Added | Change::Lost));
+            let missing: Vec<Key> = missing.map(|(key, _)| key).collect();
+            if !missing.is_empty() {
+                self.session.stop.check()?;
+                copied += copier.copy(self, &missing).await?.written.len() as u64;
+            }
+        }
+        Ok(copied)
+    }
+}

@@ -1,0 +1,65 @@
+//! Makes what a job has written reach every replica of its target.
+
+use std::collections::BTreeSet;
+
+use crate::commands::identity::replicas;
+use crate::commands::key_merge::KeyStream;
+use crate::commands::lookup;
+use crate::commands::obligations::definition::active;
+use crate::commands::target::Target;
+use crate::error::{Error, Result};
+use crate::event::Event;
+use crate::model::{Key, Tenant};
+use crate::weaviate::{Effect, Recognise};
+
+/// The number of objects between two checks of the nodes.
+const GROUP: usize = 1_000;
+
+impl Target<'_> {
+    /// True if writes must be checked on each replica.
+    pub fn has_replicas(&self) -> bool {
+        self.client.checks_replicas(&self.name)
+    }
+
+    /// Returns once every replica has these objects, which may come in any order. Waits for a node that is down.
+    pub async fn spread_all(&self, mut written: impl KeyStream<Error = Error>) -> Result<()> {
+        let doing = "check that every replica has the objects";
+        self.session.reporter.event(&Event::Stage { doing });
+        lookup::incarnation(self.session, &self.client, &self.name, &self.definition).await?;
+        let policy = self.session.context().policy;
+        let mut tenants = BTreeSet::from([Tenant::NONE]);
+        if self.definition.has_tenants()? {
+            // The job reports tenants that others have deactivated or deleted.
+            let list = || self.client.tenants(&self.name);
+            tenants.extend(active(&policy.run("list tenants", list).await?));
+        }
+        let mut keys = Vec::new();
+        while let Some((key, _)) = written.next().await? {
+            keys.extend(tenants.contains(&key.tenant).then_some(key));
+            if keys.len() == GROUP {
+                self.spread(std::mem::take(&mut keys), Effect::Written)
+                    .await?;
+            }
+        }
+        self.spread(keys, Effect::Written).await
+    }
+
+    /// Returns once every replica has the same version of these objects of active tenants, or none has them.
+    pub async fn spread(&self, mut keys: Vec<Key>, effect: Effect) -> Result<()> {
+        if !self.has_replicas() {
+            return Ok(());
+        }
+        self.session.stop.check()?;
+        keys.sort();
+        keys.dedup();
+        let policy = self.session.context().policy;
+        let spread = || self.client.spread(&self.name, &keys, effect);
+        let rewritten = policy.run("check the replicas", spread).await?;
+        policy.progress.touch();
+        if !rewritten.is_empty() {
+            let tell = || self.guard.wrote(rewritten.clone());
+            policy.run("read written objects", tell).await?;
+        }
+        replicas::keep(self.session, &self.client, &self.folder)
+    }
+}

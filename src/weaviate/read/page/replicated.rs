@@ -1,0 +1,211 @@
+//! Reads a page of a replicated collection: first the stamps of the replicas, then the objects. An object that any of them
+//! shows in another version, or not at all, is read by its id.
+
+use std::collections::BTreeSet;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use crate::error::Result;
+use crate::model::{Key, ObjectId};
+use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::read::list_page::ListedPage;
+use crate::weaviate::read::page::{Place, ReadPage, ReadPlan};
+use crate::weaviate::read::read_ahead::ReadAhead;
+use crate::weaviate::replicas::stamps::Stamps;
+use crate::weaviate::replicas::state::{Replicated, ids_within};
+use crate::weaviate::replicas::unlisted::round_end;
+
+/// The number of objects that are requested one by one at the same time.
+const AT_ONCE: usize = 8;
+/// If the server calls more objects of a page inconsistent, the cause may be a node that has just gone down.
+const FEW_INCONSISTENT: usize = 32;
+
+impl Client {
+    /// Like [`Client::read_page`], with the true version of each object that any listing shows.
+    pub(in crate::weaviate) async fn read_checked_page(
+        &self,
+        collection: &Replicated,
+        plan: ReadPlan,
+        request: &PageRequest<'_>,
+    ) -> Result<ReadPage> {
+        let Some(first) = request
+            .after
+            .map_or(Some(0), |id| id.to_u128().checked_add(1))
+        else {
+            return Ok(ReadPage::empty());
+        };
+        let (first, settings) = (ObjectId::from_u128(first), collection.settings());
+        let lists = self.stamps_of_replicas(collection, request).await?;
+        let mut page = self
+            .read_page(plan, request, &mut ReadAhead::default())
+            .await?;
+        let mut ids: BTreeSet<ObjectId> = page.keys().map(|key| key.id).collect();
+        ids.extend(lists.iter().flat_map(Stamps::keys));
+        let longest = lists.iter().map(Stamps::len).fold(page.given, usize::max);
+
+        // Beyond the end of one listing the others cannot be compared. A short listing at a level may only lack expired
+        // objects, but one of a node may have more.
+        let limits =
+            |list: &&Stamps| self.lists_each_node() || list.len() >= request.limit as usize;
+        let ends = lists
+            .iter()
+            .filter(limits)
+            .filter_map(|list| list.keys().last().copied());
+        let mut last = ends
+            .chain(page.last_given.as_ref().map(|key| key.id))
+            .min()
+            .or(ids.last().copied());
+        let mut has_all_ids = self.lists_each_node() && self.degraded().is_none();
+        if !has_all_ids && collection.is_blocked() {
+            let end = match last.filter(|_| longest >= request.limit as usize) {
+                Some(last) => round_end(
+                    ids.range(..=last)
+                        .nth_back(longest / 16)
+                        .copied()
+                        .unwrap_or(last)..=last,
+                ),
+                None => ObjectId::MAX,
+            };
+            let range = first..=end.max(first);
+            let listed = ids.range(range.clone()).copied().collect();
+            if let Some(unlisted) = self
+                .unlisted(collection, request.tenant, &range, listed)
+                .await?
+            {
+                ids.extend(unlisted);
+                (last, has_all_ids) = (Some(end), true);
+            }
+        }
+        let range = first..=last.unwrap_or(ObjectId::MAX).max(first);
+        let disputed = ids_within(&collection.block.lock().disputed, request.tenant, &range);
+        ids.extend(&disputed);
+        ids.retain(|id| id <= range.end());
+
+        let was_stale = self.keep_agreed(&mut page, &lists);
+        page.objects
+            .retain(|(key, _)| ids.contains(&key.id) && disputed.binary_search(&key.id).is_err());
+        if lists.is_empty()
+            && settings.deletes_on_conflict
+            && self
+                .node_names(collection, request.tenant)
+                .await?
+                .is_empty()
+        {
+            collection.evidence.lock().is_unchecked = true;
+        } else if lists.is_empty() {
+            page.objects.clear();
+        }
+        let last = last.or(ids.last().copied());
+        page.keys().for_each(|key| _ = ids.remove(&key.id));
+        let earliest = self
+            .add_by_id(collection, &mut page, request, ids, plan)
+            .await?;
+        {
+            let mut evidence = collection.evidence.lock();
+            evidence.needs_count |= !has_all_ids;
+            // Without a listing every object is read by its id, so that this shows nothing.
+            evidence.was_stale |=
+                was_stale || !lists.is_empty() && earliest.is_some_and(|it| self.is_before_run(it));
+        }
+        page.given = longest
+            .max(page.objects.len())
+            .max(usize::from(last.is_some()));
+        page.last_given = last.map(|id| Key {
+            tenant: request.tenant.clone(),
+            id,
+        });
+        Ok(page.without_too_deep())
+    }
+
+    /// One list for each node, or one for all at the highest level, or none if the server must not or cannot be asked.
+    async fn stamps_of_replicas(
+        &self,
+        collection: &Replicated,
+        request: &PageRequest<'_>,
+    ) -> Result<Vec<Stamps>> {
+        if self.lists_each_node() {
+            return self.stamps_of_nodes(request).await;
+        }
+        if collection.settings().deletes_on_conflict {
+            return Ok(Vec::new());
+        }
+        let stamps = self.stamps_at(self.highest_level(), request, &[]).await?;
+        let inconsistent = stamps
+            .iter()
+            .flat_map(Stamps::values)
+            .filter(|it| it.is_none());
+        if inconsistent.count() > FEW_INCONSISTENT {
+            self.check_all_up(collection, request.tenant).await?;
+        }
+        Ok(Vec::from_iter(stamps))
+    }
+
+    /// Removes the objects that a list lacks or has in another version. True if one of them is older than this run.
+    pub(super) fn keep_agreed(&self, page: &mut ReadPage, lists: &[Stamps]) -> bool {
+        let mut was_stale = false;
+        for (key, place) in std::mem::take(&mut page.objects) {
+            let updated = page.updated(&place);
+            let stamp = |list: &Stamps| list.get(&key.id).copied().flatten();
+            if lists
+                .iter()
+                .all(|list| updated.is_some() && stamp(list) == updated)
+            {
+                page.objects.push((key, place));
+            } else {
+                let newest = lists.iter().filter_map(stamp).max();
+                was_stale |= newest.is_some()
+                    && newest.max(updated).is_some_and(|it| self.is_before_run(it));
+            }
+        }
+        was_stale
+    }
+
+    /// Adds the true version of these objects. Returns the earliest of their update times.
+    async fn add_by_id(
+        &self,
+        collection: &Replicated,
+        page: &mut ReadPage,
+        request: &PageRequest<'_>,
+        ids: BTreeSet<ObjectId>,
+        plan: ReadPlan,
+    ) -> Result<Option<i64>> {
+        let read = |id| async move {
+            let tenant = request.tenant.clone();
+            let key = Key { tenant, id };
+            let wanted = ObjectRequest {
+                with_vectors: plan.has_vectors(),
+                ..ObjectRequest::whole(request.collection, &key)
+            };
+            let body = self
+                .decide(collection, wanted, self.highest_level())
+                .await?;
+            let alone = body.map(|body| ListedPage::of_one(body, request.tenant));
+            Ok::<_, crate::error::Error>(alone.transpose()?.map(|alone| (key, alone)))
+        };
+        let mut objects = stream::iter(ids).map(read).buffer_unordered(AT_ONCE);
+        let mut earliest: Option<i64> = None;
+        while let Some(object) = objects.try_next().await? {
+            if let Some((key, alone)) = object {
+                let updated = alone.times(0).updated;
+                earliest = Some(earliest.unwrap_or(updated).min(updated));
+                page.objects.push((key, Place::Alone(Box::new(alone))));
+            }
+        }
+        page.objects.sort_by(|one, two| one.0.cmp(&two.0));
+        Ok(earliest)
+    }
+}
+
+impl ReadPage {
+    /// The update time of an object of this page.
+    fn updated(&self, place: &Place) -> Option<i64> {
+        let times = match place {
+            Place::Listed(at) | Place::Both { listed: at, .. } => self.listed.as_ref()?.times(*at),
+            Place::Found(at) => self.found.as_ref()?.times(*at),
+            Place::Alone(page) => page.times(0),
+            Place::Unknown | Place::Gone | Place::TooDeep => return None,
+        };
+        Some(times.updated)
+    }
+}

@@ -1,0 +1,231 @@
+//! The nodes that hold the replicas of a collection: which they are, whether all are up, and which of them are listed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+
+use crate::error::{Error, Kind, Result};
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::api::calls::Collection;
+use crate::weaviate::api::capabilities::Capability;
+use crate::weaviate::checks::replicas::Shard;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::replicas::options::Consistency;
+use crate::weaviate::replicas::state::{Evidence, Replicated, Replication};
+
+impl Client {
+    /// The replication settings of a collection whose definition this client has read; `None` if it has one replica.
+    pub(crate) fn replication(&self, name: &CollectionName) -> Option<Replication> {
+        self.replicated.get(name).map(|it| it.settings())
+    }
+
+    /// The collection, if its pages are checked against other replicas.
+    pub(in crate::weaviate) fn checked(&self, name: &CollectionName) -> Option<Arc<Replicated>> {
+        let is_wanted = self.replicas().consistency != Consistency::One;
+        self.replicated.get(name).filter(|_| is_wanted)
+    }
+
+    /// True if the collection has several replicas and they are compared.
+    pub(crate) fn checks_replicas(&self, name: &CollectionName) -> bool {
+        self.checked(name).is_some()
+    }
+
+    /// What the pages of a collection have shown since [`Client::clear_evidence`].
+    pub(crate) fn evidence(&self, name: &CollectionName) -> Evidence {
+        let collection = self.replicated.get(name);
+        collection
+            .map(|it| it.evidence.lock().clone())
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn clear_evidence(&self, name: &CollectionName) {
+        if let Some(collection) = self.replicated.get(name) {
+            *collection.evidence.lock() = Evidence::default();
+        }
+    }
+
+    /// Adds to the evidence that the replica which answered lacks objects.
+    pub(crate) fn note_lacking(&self, name: &CollectionName, why: String) {
+        if let Some(collection) = self.replicated.get(name) {
+            collection.evidence.lock().lacking = Some(why);
+        }
+    }
+
+    /// Records that every replica refuses writes, until this client sets a shard.
+    pub(crate) fn note_blocked(&self, name: &CollectionName) {
+        if let Some(collection) = self.replicated.get(name) {
+            collection.block.lock().is_on = true;
+        }
+    }
+
+    /// True after [`Client::note_blocked`].
+    pub(crate) fn is_blocked(&self, name: &CollectionName) -> bool {
+        self.replicated.get(name).is_some_and(|it| it.is_blocked())
+    }
+
+    /// True if a count is that of the majority of the replicas.
+    pub(crate) fn counts_majority(&self) -> bool {
+        Capability::MajorityCount.is_in(self.version())
+    }
+
+    /// True if a read has the ids of every replica, from the address of each node.
+    pub(crate) fn lists_each_node(&self) -> bool {
+        !self.nodes.is_empty()
+    }
+
+    /// Refuses addresses of nodes that lead to another cluster, or that may leave out a majority of some shard's replicas.
+    pub(crate) async fn check_node_urls(&self, name: &CollectionName) -> Result<()> {
+        let Some(settings) = self.replication(name).filter(|_| self.lists_each_node()) else {
+            return Ok(());
+        };
+        let members = self.node_addresses().await?;
+        let needed = members.len().max(settings.factor) - settings.factor + settings.majority();
+        if self.nodes.len() < needed {
+            let (given, address) = (self.nodes.len(), self.address());
+            let message = format!(
+                "a majority of the replicas of `{name}` at {address} needs the addresses of {needed} different nodes, not {given}"
+            );
+            return Err(
+                Error::new(Kind::Usage, message).with_hint("pass the address of every node")
+            );
+        }
+        let shards = self.shard_names(name).await?;
+        for node in &self.nodes {
+            let look = async {
+                let is_same = node.node_addresses().await? == members;
+                Ok(is_same && node.shard_names(name).await? == shards)
+            };
+            if self.unless_away(look.await)? == Some(false) {
+                let (node, address) = (node.address(), self.address());
+                let message = format!("{node} is not a node of the cluster at {address}");
+                return Err(
+                    Error::new(Kind::Usage, message).with_hint("check the addresses of the nodes")
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// The names of the shards; empty if they are tenants, or if the key may not list them.
+    async fn shard_names(&self, name: &CollectionName) -> Result<BTreeSet<String>> {
+        if !matches!(self.collection(name).await?, Collection::Found(found) if !found.has_tenants()?)
+        {
+            return Ok(BTreeSet::new());
+        }
+        let shards = self.shards_of(name, &Tenant::NONE).await?;
+        Ok(shards.into_iter().map(|shard| shard.name).collect())
+    }
+
+    /// The answer of a node; `None` if it is down and that is allowed.
+    pub(in crate::weaviate) fn unless_away<T>(&self, answer: Result<T>) -> Result<Option<T>> {
+        match answer {
+            Err(error) if error.is_unavailable() => {
+                self.lacks(error.message().to_owned()).map(|()| None)
+            }
+            answer => answer.map(Some),
+        }
+    }
+
+    /// The shards that hold a tenant; empty if the key may not list them.
+    async fn shards_of(&self, name: &CollectionName, tenant: &Tenant) -> Result<Vec<Shard>> {
+        let query = tenant.name().map(|tenant| format!("?tenant={tenant}"));
+        let path = format!("schema/{name}/shards{}", query.unwrap_or_default());
+        let mut shards: Vec<Shard> = match self.get(&path).await {
+            Err(error) if error.kind() == Kind::Unauthorised => Vec::new(),
+            reply => self.parse("list shards", &reply?)?,
+        };
+        shards.retain(|shard| tenant.name().is_none_or(|tenant| shard.name == tenant));
+        Ok(shards)
+    }
+
+    /// The names of the nodes that may hold a replica in this tenant; empty if the key may not read them.
+    pub(in crate::weaviate) async fn node_names(
+        &self,
+        collection: &Replicated,
+        tenant: &Tenant,
+    ) -> Result<Vec<String>> {
+        let known = collection.nodes.lock().clone();
+        if !known.is_empty() {
+            return Ok(known);
+        }
+        let mut names = self.member_names().await?;
+        if names.is_empty() {
+            let shards = self.shards_of(&collection.name, tenant).await?;
+            names.extend(shards.iter().flat_map(Shard::nodes).cloned());
+            // Other tenants may be on other nodes, and a node that is down is not named.
+            if *tenant != Tenant::NONE || names.len() < collection.settings().factor {
+                return Ok(names.into_iter().collect());
+            }
+        }
+        let names: Vec<String> = names.into_iter().collect();
+        collection.nodes.lock().clone_from(&names);
+        Ok(names)
+    }
+
+    /// Fails with a transient error if a node with a replica in this tenant may be down, unless that is allowed. Level ALL
+    /// does not: it means all nodes that are up. False if the server does not tell this key.
+    pub(in crate::weaviate) async fn check_all_up(
+        &self,
+        collection: &Replicated,
+        tenant: &Tenant,
+    ) -> Result<bool> {
+        let (name, factor) = (&collection.name, collection.settings().factor);
+        if Capability::ReplicaStatus.is_in(self.version()) {
+            let shards = self.shards_of(name, tenant).await?;
+            if !shards.is_empty() {
+                return self
+                    .check_shards(name, &shards, factor)
+                    .await
+                    .map(|()| true);
+            }
+        }
+        if self.check_nodes(name, factor).await? {
+            return Ok(true);
+        }
+        for node in &self.nodes {
+            self.unless_away(node.check_ready().await)?;
+        }
+        Ok(self.nodes.len() >= factor)
+    }
+
+    /// Why no read of this collection can be proven with this server and key; `None` if one can.
+    pub(crate) async fn obstacle_to_proof(&self, name: &CollectionName) -> Result<Option<String>> {
+        let Some(collection) = self.replicated.get(name) else {
+            return Ok(None);
+        };
+        if self.replicas().consistency == Consistency::One {
+            return Ok(Some("--consistency one reads only one of them".to_owned()));
+        }
+        if self.lists_each_node() || Capability::ReplicaStatus.is_in(self.version()) {
+            return Ok(None);
+        }
+        if !self.counts_majority() {
+            let since = Capability::MajorityCount.first_release();
+            return Ok(Some(format!(
+                "servers before {since} count only one of them"
+            )));
+        }
+        let names = self.member_names().await?;
+        let why = "the key lacks the permission read_cluster, so the nodes are not known";
+        Ok((names.len() < collection.settings().factor).then(|| why.to_owned()))
+    }
+
+    /// Fails with a transient error until every node has applied a block. Returns the shards that a node reports as
+    /// writable. From 1.40 on the list of shards has the status of each replica, so that nothing is asked here.
+    pub(crate) async fn writable_on_other_nodes(
+        &self,
+        name: &CollectionName,
+    ) -> Result<Vec<String>> {
+        if self.replication(name).is_none() || Capability::ReplicaStatus.is_in(self.version()) {
+            return Ok(Vec::new());
+        }
+        if !self.lists_each_node() {
+            return self.check_schema_applied().await.map(|()| Vec::new());
+        }
+        let states = self.nodes.iter().map(|node| node.shard_states(name));
+        let states = try_join_all(states).await?.concat().into_iter();
+        let writable = states.filter(|shard| shard.status.accepts_writes());
+        Ok(writable.map(|shard| shard.name).collect())
+    }
+}

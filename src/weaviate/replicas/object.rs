@@ -1,0 +1,210 @@
+//! Reads the true version of one object.
+//!
+//! The server decides if it can, and repairs the replicas. It cannot during a block, nor after a deletion that it may not
+//! resolve; and with `DeleteOnConflict` it must not be asked. Then each node is asked for its own version. A write that a
+//! quorum acknowledged is on a majority, so an object exists if a majority has it, and its newest version counts.
+
+use bytes::Bytes;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+
+use crate::error::{Error, Result};
+use crate::model::{CollectionName, Key};
+use crate::weaviate::api::calls::ObjectRequest;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::read::list_page::ListedPage;
+use crate::weaviate::replicas::options::{Consistency, Level};
+use crate::weaviate::replicas::state::Replicated;
+
+/// The server's text for a read on which the replicas disagree and that it could not repair.
+const NOT_REPAIRED: &str = "read repair error";
+/// Parts of that text, if a read-only replica refused to store the object or its deletion (1.40).
+const LIVE_IS_NEWER: &str = "overwrite stale object";
+const DELETION_IS_NEWER: &str = "overwrite deleted object";
+
+/// One version of an object.
+#[derive(Clone)]
+pub(in crate::weaviate) struct Version {
+    /// As the server returned it.
+    pub body: Bytes,
+    pub updated: i64,
+}
+
+/// What the replicas of an object hold.
+#[derive(Default)]
+pub(in crate::weaviate) struct Poll {
+    /// The nodes that answered, each with its version.
+    answers: Vec<(String, Option<Version>)>,
+    /// Why a node did not answer.
+    pub failure: Option<Error>,
+}
+
+impl Poll {
+    pub fn answers(&self) -> usize {
+        self.answers.len()
+    }
+
+    fn holders(&self) -> usize {
+        self.answers.iter().filter(|(_, it)| it.is_some()).count()
+    }
+
+    pub fn newest(&self) -> Option<&Version> {
+        let versions = self.answers.iter().filter_map(|(_, it)| it.as_ref());
+        versions.max_by_key(|version| version.updated)
+    }
+
+    /// A node that lacks the newest version.
+    pub fn behind(&self) -> Option<&str> {
+        let newest = self.newest()?.updated;
+        let is_behind = |it: &Option<Version>| it.as_ref().is_none_or(|it| it.updated < newest);
+        let behind = self.answers.iter().find(|(_, version)| is_behind(version));
+        behind.map(|(node, _)| node.as_str())
+    }
+}
+
+impl Client {
+    /// One object, as the server returned it; `None` if it does not exist.
+    pub(in crate::weaviate) async fn true_object(
+        &self,
+        request: ObjectRequest<'_>,
+    ) -> Result<Option<Bytes>> {
+        let Some(collection) = self.replicated.get(request.collection) else {
+            return self.show(request, "").await;
+        };
+        if self.replicas().consistency == Consistency::One
+            && collection.settings().deletes_on_conflict
+        {
+            return self.show_at(Level::One, request).await;
+        }
+        self.decide(&collection, request, Level::Quorum).await
+    }
+
+    /// One object with its vectors.
+    pub(in crate::weaviate) async fn object(
+        &self,
+        name: &CollectionName,
+        key: &Key,
+    ) -> Result<Option<Bytes>> {
+        self.true_object(ObjectRequest::whole(name, key)).await
+    }
+
+    pub(in crate::weaviate) async fn show_at(
+        &self,
+        level: Level,
+        request: ObjectRequest<'_>,
+    ) -> Result<Option<Bytes>> {
+        self.show(request, &format!("consistency_level={}", level.name()))
+            .await
+    }
+
+    /// The true version of an object. Where the server may, it repairs the replicas of this level.
+    pub(in crate::weaviate) async fn decide(
+        &self,
+        collection: &Replicated,
+        request: ObjectRequest<'_>,
+        level: Level,
+    ) -> Result<Option<Bytes>> {
+        let settings = collection.settings();
+        let mut refusal = None;
+        if !settings.deletes_on_conflict {
+            match self.show_at(level, request).await {
+                Err(error) if is_undecided(&error) => refusal = Some(error),
+                shown => return shown,
+            }
+        }
+        let Some(poll) = self.poll(collection, request).await? else {
+            let Some(refusal) = refusal else {
+                collection.evidence.lock().is_unchecked = true;
+                return self.show_at(Level::One, request).await;
+            };
+            return Err(Error::transient(refusal.message()).with_hint(
+                "grant the key read_cluster, or pass the address of each node with --node-url",
+            ));
+        };
+        let (holders, answers) = (poll.holders(), poll.answers());
+        let is_decided = holders.max(answers - holders) >= settings.majority();
+        if !is_decided && answers < settings.factor {
+            match poll.failure {
+                Some(failure) if answers == 0 => return Err(failure),
+                _ => self.lacks(format!(
+                    "only {answers} of {} replicas answer for object {}",
+                    settings.factor, request.key
+                ))?,
+            }
+        }
+        let says = |words| {
+            refusal
+                .as_ref()
+                .is_some_and(|it| it.message().contains(words))
+        };
+        // Only the server sees tombstones, so only it can recognise a write that a single replica has acknowledged.
+        let exists = says(LIVE_IS_NEWER)
+            || !says(DELETION_IS_NEWER) && answers - holders < settings.majority();
+        let newest = poll.newest().filter(|_| exists);
+        if let Some(node) = poll.behind() {
+            collection.dispute(request.key);
+            let is_old = newest.is_some_and(|it| self.is_before_run(it.updated));
+            if is_old
+                && holders < answers
+                && !collection.is_blocked()
+                && settings.deletes_on_conflict
+            {
+                collection.evidence.lock().lacking =
+                    Some(format!("`{node}` lacks object {}", request.key));
+            }
+        }
+        Ok(newest.map(|version| version.body.clone()))
+    }
+
+    /// Asks each replica for its own version, which repairs nothing. `None` if the nodes are not known.
+    pub(in crate::weaviate) async fn poll(
+        &self,
+        collection: &Replicated,
+        request: ObjectRequest<'_>,
+    ) -> Result<Option<Poll>> {
+        let (factor, tenant) = (collection.settings().factor, &request.key.tenant);
+        let names = self.node_names(collection, tenant).await?;
+        let named = names
+            .iter()
+            .map(|name| (self, name.as_str(), format!("node_name={name}")));
+        let mut ways: Vec<(&Client, &str, String)> = named.collect();
+        // A node without a replica would answer with that of another node.
+        if ways.is_empty() && self.nodes.len() <= factor {
+            let own = format!("consistency_level={}", Level::One.name());
+            ways.extend(
+                self.nodes
+                    .iter()
+                    .map(|node| (node, node.address(), own.clone())),
+            );
+        }
+        if ways.is_empty() {
+            return Ok(None);
+        }
+        let mut asked = FuturesUnordered::new();
+        for (client, node, query) in &ways {
+            asked.push(async move { (*node, client.show(request, query).await) });
+        }
+        let mut poll = Poll::default();
+        // Nodes without a replica fail, and only after many attempts.
+        while poll.answers() < factor
+            && let Some((node, answer)) = asked.next().await
+        {
+            let version = |body: Bytes| {
+                let updated = ListedPage::of_one(body.clone(), tenant)?.times(0).updated;
+                Ok(Version { body, updated })
+            };
+            match answer.and_then(|body| body.map(version).transpose()) {
+                Ok(version) => poll.answers.push((node.to_owned(), version)),
+                Err(error) if error.is_transient() => poll.failure = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Some(poll))
+    }
+}
+
+/// True if the server could not make its replicas agree, or could not reach enough of them.
+pub(in crate::weaviate) fn is_undecided(error: &Error) -> bool {
+    let said = error.message();
+    error.is_transient()
+        && (said.contains(NOT_REPAIRED) || said.contains("cannot achieve consistency level"))
+}

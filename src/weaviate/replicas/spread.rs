@@ -1,0 +1,209 @@
+//! Makes writes reach every replica.
+//!
+//! No level proves that: a write succeeds while a node is down, also at level ALL, and that node lacks it afterwards. So
+//! written objects are checked later, while all nodes are up. The server repairs a replica if it may; otherwise the object
+//! is written or deleted once more.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use crate::error::{Error, Result};
+use crate::model::{CollectionName, Key};
+use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::read_only::is_read_only;
+use crate::weaviate::replicas::object::{Poll, is_undecided};
+use crate::weaviate::replicas::options::Level;
+use crate::weaviate::replicas::state::Replicated;
+
+/// The maximum number of ids in one request.
+const MAX_IDS: usize = 1_000;
+/// The number of objects that are checked one by one at the same time.
+const AT_ONCE: usize = 8;
+/// How often the replicas are asked for an object after it was written again.
+const POLLS: usize = 20;
+
+/// What a job did to some objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Written,
+    Deleted,
+}
+
+impl Client {
+    /// Returns once every replica has the same version of these objects, or none has a deleted one. The keys must be
+    /// sorted and of active tenants. Returns those that were written again, which changes their times. A node that is down
+    /// is a transient error; if nothing shows whether one is, the client is [degraded](Client::degraded).
+    pub(crate) async fn spread(
+        &self,
+        name: &CollectionName,
+        keys: &[Key],
+        effect: Effect,
+    ) -> Result<Vec<Key>> {
+        let (Some(collection), Some(first)) = (self.checked(name), keys.first()) else {
+            return Ok(Vec::new());
+        };
+        if !self.check_all_up(&collection, &first.tenant).await? {
+            self.note_unknown_nodes(name);
+        }
+        let mut rewritten = Vec::new();
+        for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
+            for some in of_tenant.chunks(MAX_IDS) {
+                let unsure = match effect {
+                    Effect::Written => self.not_agreed(&collection, some).await?,
+                    Effect::Deleted => some.iter().collect(),
+                };
+                let aligned: Vec<_> = unsure
+                    .into_iter()
+                    .map(|key| self.align(&collection, key, effect))
+                    .collect();
+                let aligned = stream::iter(aligned).buffered(AT_ONCE);
+                let aligned: Vec<Option<Key>> = aligned.try_collect().await?;
+                rewritten.extend(aligned.into_iter().flatten());
+            }
+        }
+        // Level ALL leaves out a node that went down in the meantime.
+        self.check_all_up(&collection, &first.tenant).await?;
+        Ok(rewritten)
+    }
+
+    /// Repairs the objects on which the replicas disagreed during a block, after it has ended. It is a favour to later
+    /// readers, so the first failure ends it.
+    pub(crate) async fn repair_disputed(&self, name: &CollectionName) {
+        let Some(collection) = self
+            .checked(name)
+            .filter(|it| !it.settings().deletes_on_conflict)
+        else {
+            return;
+        };
+        let disputed = collection.block.lock().disputed.clone();
+        let mut patience = POLLS;
+        for key in &disputed {
+            let repair = || self.show_at(Level::All, ObjectRequest::times(name, key));
+            let mut repaired = repair().await;
+            // The last node may not have ended the block yet.
+            while patience > 0
+                && repaired
+                    .as_ref()
+                    .is_err_and(|it| is_read_only(it.message()))
+            {
+                patience -= 1;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                repaired = repair().await;
+            }
+            if repaired.is_err_and(|error| !is_undecided(&error)) {
+                return;
+            }
+        }
+    }
+
+    fn note_unknown_nodes(&self, name: &CollectionName) {
+        self.missing.lacking.get_or_init(|| {
+            format!("a node with `{name}` may be down: the key lacks the permission read_cluster, and the addresses of the nodes were not given")
+        });
+    }
+
+    /// Those of these objects of one tenant that a listing does not show as equal on all replicas.
+    async fn not_agreed<'k>(
+        &self,
+        collection: &Replicated,
+        keys: &'k [Key],
+    ) -> Result<Vec<&'k Key>> {
+        let request = PageRequest {
+            collection: &collection.name,
+            tenant: &keys[0].tenant,
+            after: None,
+            limit: keys.len() as u32,
+        };
+        let settings = collection.settings();
+        let lists = if !settings.deletes_on_conflict {
+            vec![
+                self.stamps_of_these(self.highest_level(), &request, keys)
+                    .await?,
+            ]
+        } else if self.nodes.len() >= self.member_names().await?.len().max(settings.factor)
+            && self.degraded().is_none()
+        {
+            let lists = self
+                .nodes
+                .iter()
+                .map(|node| node.stamps_of_these(Level::One, &request, keys));
+            try_join_all(lists).await?
+        } else {
+            Vec::new()
+        };
+        let is_agreed = |key: &Key| {
+            let mut stamps = lists
+                .iter()
+                .map(|list| list.get(&key.id).copied().flatten());
+            let first = stamps.next().flatten();
+            first.is_some() && stamps.all(|stamp| stamp == first)
+        };
+        Ok(keys.iter().filter(|key| !is_agreed(key)).collect())
+    }
+
+    /// Makes the replicas of one object equal. Returns its key if it was written again.
+    async fn align(
+        &self,
+        collection: &Replicated,
+        key: &Key,
+        effect: Effect,
+    ) -> Result<Option<Key>> {
+        let name = &collection.name;
+        if !collection.settings().deletes_on_conflict {
+            match self
+                .show_at(self.highest_level(), ObjectRequest::times(name, key))
+                .await
+            {
+                Ok(_) => return Ok(None),
+                Err(error) if error.is_transient() && !error.is_unavailable() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let Some(poll) = self.poll_all(collection, key).await? else {
+            return Ok(None);
+        };
+        match (effect, poll.newest()) {
+            (Effect::Written, Some(newest)) if poll.behind().is_some() => {
+                let batch = [&b"{\"objects\":["[..], &newest.body, b"]}"].concat();
+                self.store(Bytes::from(batch)).await?;
+            }
+            (Effect::Deleted, Some(_)) => self.delete_object(name, key).await?,
+            _ => return Ok(None),
+        }
+        // The reply comes as soon as a quorum has the write, so the last replica may need a moment.
+        for _ in 0..POLLS {
+            let poll = self.poll_all(collection, key).await?.unwrap_or_default();
+            match effect {
+                Effect::Written if poll.behind().is_none() => return Ok(Some(key.clone())),
+                Effect::Deleted if poll.newest().is_none() => return Ok(None),
+                _ => {}
+            }
+        }
+        Err(Error::transient(format!(
+            "the replicas of `{name}` still disagree on object {key}"
+        )))
+    }
+
+    /// The versions of all replicas that must answer; `None` if the nodes are not known or none can read the object.
+    async fn poll_all(&self, collection: &Replicated, key: &Key) -> Result<Option<Poll>> {
+        let request = ObjectRequest::whole(&collection.name, key);
+        let Some(poll) = self.poll(collection, request).await? else {
+            self.note_unknown_nodes(&collection.name);
+            return Ok(None);
+        };
+        let (answers, factor) = (poll.answers(), collection.settings().factor);
+        if answers == 0 && poll.failure.as_ref().is_some_and(|it| !it.is_unavailable()) {
+            return Ok(None);
+        }
+        if answers < factor {
+            self.lacks(format!(
+                "only {answers} of {factor} replicas answer for object {key}"
+            ))?;
+        }
+        Ok(Some(poll))
+    }
+}

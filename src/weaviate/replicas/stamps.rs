@@ -1,0 +1,179 @@
+//! Lists ids and update times, and asks the server whether its replicas agree on them.
+//!
+//! A listing above level ONE makes the server repair the listed objects. Its reply still has the old contents, and a
+//! repaired update counts as consistent; so the objects are read only afterwards. It never shows an object that the
+//! answering replica lacks (1.40).
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::error::{Reaction, Result};
+use crate::model::{Key, ObjectId};
+use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::grpc::Method as GrpcMethod;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::read::search_page::{FoundPage, Parts, with_ids};
+use crate::weaviate::replicas::options::Level;
+
+/// The update time of each listed object; `None` if the replicas disagree.
+pub(in crate::weaviate) type Stamps = BTreeMap<ObjectId, Option<i64>>;
+
+impl Client {
+    /// The level that reaches every replica that must answer.
+    pub(in crate::weaviate) fn highest_level(&self) -> Level {
+        self.degraded().map_or(Level::All, |_| Level::Quorum)
+    }
+
+    /// The objects of a page, or those of `keys` if it is not empty. `None` if neither gRPC nor GraphQL can list them: a
+    /// REST listing has no level.
+    pub(in crate::weaviate) async fn stamps_at(
+        &self,
+        level: Level,
+        request: &PageRequest<'_>,
+        keys: &[Key],
+    ) -> Result<Option<Stamps>> {
+        let Some(grpc) = self.grpc() else {
+            return self.stamps_over_graphql(level, request, keys).await;
+        };
+        let mut search = request.search(Parts::KeysAt(level));
+        if !keys.is_empty() {
+            search = with_ids(&search, keys);
+        }
+        let reply = self.call(grpc, GrpcMethod::Search, search).await?;
+        let found = FoundPage::parse(reply, request.tenant)?;
+        let stamp = |at| found.is_consistent(at).then(|| found.times(at).updated);
+        let stamps = (0..found.len()).map(|at| (found.key(at).id, stamp(at)));
+        Ok(Some(stamps.collect()))
+    }
+
+    async fn stamps_over_graphql(
+        &self,
+        level: Level,
+        request: &PageRequest<'_>,
+        keys: &[Key],
+    ) -> Result<Option<Stamps>> {
+        if self.count_methods.has_no_graphql.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let body = Bytes::from(json!({"query": query(level, request, keys)}).to_string());
+        let reply = match self
+            .send(Method::POST, "graphql", Some(body), Patience::Read)
+            .await
+        {
+            Err(error) if error.is_transient() => return Err(error),
+            Err(_) => return Ok(None),
+            Ok(reply) => reply,
+        };
+        // If the page itself cannot be read, its own request reports why.
+        let reply = serde_json::from_slice::<GraphqlReply>(&reply.body).ok();
+        let objects = reply.and_then(|reply| reply.data.get.into_values().next());
+        Ok(objects.and_then(|objects| {
+            objects
+                .iter()
+                .map(|it| it.additional.stamp(level))
+                .collect()
+        }))
+    }
+
+    /// The same page from the address of each node that is up.
+    pub(in crate::weaviate) async fn stamps_of_nodes(
+        &self,
+        request: &PageRequest<'_>,
+    ) -> Result<Vec<Stamps>> {
+        let pages = self.nodes.iter().map(|node| node.list_page(request, false));
+        let mut all = Vec::new();
+        for page in join_all(pages).await {
+            if let Some(page) = self.unless_away(page)? {
+                let stamp = |(at, key): (usize, &Key)| (key.id, Some(page.times(at).updated));
+                all.push(page.keys().enumerate().map(stamp).collect());
+            }
+        }
+        Ok(all)
+    }
+
+    /// Like [`Client::stamps_at`] for chosen objects; empty if they cannot be listed, for example because one of them is
+    /// unreadable.
+    pub(in crate::weaviate) async fn stamps_of_these(
+        &self,
+        level: Level,
+        request: &PageRequest<'_>,
+        keys: &[Key],
+    ) -> Result<Stamps> {
+        match self.stamps_at(level, request, keys).await {
+            Err(error) if matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge) => {
+                Ok(Stamps::new())
+            }
+            stamps => stamps.map(Option::unwrap_or_default),
+        }
+    }
+}
+
+fn query(level: Level, request: &PageRequest<'_>, keys: &[Key]) -> String {
+    let mut arguments = vec![format!(
+        "limit:{},consistencyLevel:{}",
+        request.limit,
+        level.name()
+    )];
+    arguments.extend(
+        request
+            .tenant
+            .name()
+            .map(|name| format!("tenant:\"{name}\"")),
+    );
+    arguments.extend(request.after.map(|id| format!("after:\"{id}\"")));
+    if !keys.is_empty() {
+        let ids = json!(
+            keys.iter()
+                .map(|key| key.id.to_string())
+                .collect::<Vec<_>>()
+        );
+        arguments.push(format!(
+            "where:{{path:[\"id\"],operator:ContainsAny,valueText:{ids}}}"
+        ));
+    }
+    let (name, arguments) = (request.collection, arguments.join(","));
+    format!("{{Get{{{name}({arguments}){{_additional{{id lastUpdateTimeUnix isConsistent}}}}}}}}")
+}
+
+#[derive(Deserialize)]
+struct GraphqlReply {
+    data: GraphqlData,
+}
+
+#[derive(Deserialize)]
+struct GraphqlData {
+    #[serde(rename = "Get")]
+    get: BTreeMap<String, Vec<GraphqlObject>>,
+}
+
+#[derive(Deserialize)]
+struct GraphqlObject {
+    #[serde(rename = "_additional")]
+    additional: Additional,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Additional {
+    id: String,
+    last_update_time_unix: String,
+    is_consistent: Option<bool>,
+}
+
+impl Additional {
+    fn stamp(&self, level: Level) -> Option<(ObjectId, Option<i64>)> {
+        let updated = self.last_update_time_unix.parse().ok()?;
+        let is_agreed = level == Level::One || self.is_consistent == Some(true);
+        Some((
+            ObjectId::parse(&self.id).ok()?,
+            is_agreed.then_some(updated),
+        ))
+    }
+}

@@ -1,0 +1,140 @@
+//! What a client knows about a replicated collection, and what its reads have shown.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use crate::error::Result;
+use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
+use crate::sync::Mutex;
+
+/// The maximum number of remembered objects on which blocked replicas disagreed.
+const MAX_DISPUTED: usize = 10_000;
+
+/// The replication settings of a collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Replication {
+    pub factor: usize,
+    /// True if a repair deletes a live object for which any replica has an older tombstone. Then nothing may be read
+    /// above level ONE.
+    pub deletes_on_conflict: bool,
+    /// True if the server repairs its replicas by itself.
+    pub repairs_in_background: bool,
+}
+
+impl Replication {
+    fn of(definition: &Definition) -> Result<Self> {
+        let settings = &definition.value()?["replicationConfig"];
+        Ok(Replication {
+            factor: definition.replicas()?,
+            deletes_on_conflict: settings["deletionStrategy"] == "DeleteOnConflict",
+            repairs_in_background: settings["asyncEnabled"] == true,
+        })
+    }
+
+    pub fn majority(self) -> usize {
+        self.factor / 2 + 1
+    }
+}
+
+/// What the pages of a collection have shown about its replicas.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Evidence {
+    /// The number of objects that were read in each tenant, before any selection.
+    pub listed: BTreeMap<Tenant, u64>,
+    /// True if some page had only the ids of the replica that answered, so that only a count can show missing objects.
+    pub needs_count: bool,
+    /// True if the versions of some page could not be compared with those of other replicas.
+    pub is_unchecked: bool,
+    /// True if a replica had missed a write from before this run.
+    pub was_stale: bool,
+    /// Set if a replica still lacks objects, with the reason. Then the count of the majority may be too low.
+    pub lacking: Option<String>,
+}
+
+/// A collection with more than one replica.
+pub(in crate::weaviate) struct Replicated {
+    pub name: CollectionName,
+    pub settings: Mutex<Replication>,
+    pub evidence: Mutex<Evidence>,
+    pub block: Mutex<Block>,
+    /// The names of the nodes that may hold a replica; empty until they are needed.
+    pub nodes: Mutex<Vec<String>>,
+}
+
+/// What is known since this run has blocked writes.
+#[derive(Default)]
+pub(in crate::weaviate) struct Block {
+    /// True while every replica refuses writes.
+    pub is_on: bool,
+    /// True if the server does not count the ids of all replicas for this key.
+    pub is_search_refused: bool,
+    /// The ids that a search has found during the current block.
+    pub unlisted: BTreeSet<Key>,
+    /// The objects on which the replicas disagreed. They cannot be repaired during the block.
+    pub disputed: BTreeSet<Key>,
+}
+
+impl Replicated {
+    pub fn settings(&self) -> Replication {
+        *self.settings.lock()
+    }
+
+    pub fn is_blocked(&self) -> bool {
+        self.block.lock().is_on
+    }
+
+    /// Remembers an object that later pages must read by its id.
+    pub fn dispute(&self, key: &Key) {
+        let mut block = self.block.lock();
+        if block.is_on && block.disputed.len() < MAX_DISPUTED {
+            block.disputed.insert(key.clone());
+        }
+    }
+}
+
+/// The ids of the keys in a range of one tenant.
+pub(in crate::weaviate) fn ids_within(
+    keys: &BTreeSet<Key>,
+    tenant: &Tenant,
+    ids: &RangeInclusive<ObjectId>,
+) -> Vec<ObjectId> {
+    let key = |id: &ObjectId| Key {
+        tenant: tenant.clone(),
+        id: *id,
+    };
+    let within = keys.range(key(ids.start())..=key(ids.end()));
+    within.map(|key| key.id).collect()
+}
+
+/// The replicated collections whose definitions a client has seen. Clones share them.
+#[derive(Clone, Default)]
+pub(in crate::weaviate) struct ReplicatedCollections(
+    Arc<Mutex<BTreeMap<CollectionName, Arc<Replicated>>>>,
+);
+
+impl ReplicatedCollections {
+    pub fn get(&self, name: &CollectionName) -> Option<Arc<Replicated>> {
+        self.0.lock().get(name).cloned()
+    }
+
+    /// Takes the settings from a definition that the server has returned.
+    pub fn learn(&self, definition: &Definition) -> Result<()> {
+        let (name, settings) = (definition.name()?, Replication::of(definition)?);
+        let mut all = self.0.lock();
+        if settings.factor < 2 {
+            all.remove(&name);
+            return Ok(());
+        }
+        let new = || Replicated {
+            name: name.clone(),
+            settings: Mutex::new(settings),
+            evidence: Mutex::default(),
+            block: Mutex::default(),
+            nodes: Mutex::default(),
+        };
+        let known = all.entry(name.clone()).or_insert_with(|| Arc::new(new()));
+        *known.settings.lock() = settings;
+        Ok(())
+    }
+}

@@ -1,0 +1,240 @@
+//! Finds the ids that only other replicas have, while every replica is read-only.
+//!
+//! Nodes apply a block one after another, and in that moment the others still acknowledge writes. No listing shows those
+//! objects on the first node, and nothing repairs it during the block. But the dry run of a batch delete counts the ids
+//! that any replica has, so halving a range leads to each of them. It is sent only during a block, where a real deletion
+//! would be refused, too.
+
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::error::Result;
+use crate::model::{Key, ObjectId, Tenant};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::replicas::state::{Replicated, ids_within};
+
+/// The maximum number of ids that are searched during one block. Each takes about a hundred requests.
+const MAX_UNLISTED: usize = 256;
+/// The number of requests in parallel.
+const AT_ONCE: usize = 8;
+
+/// A range of ids, some of which are not known.
+struct Gap {
+    first: u128,
+    last: u128,
+    unknown: usize,
+}
+
+#[derive(Deserialize)]
+struct DryRun {
+    results: DryRunResults,
+}
+
+#[derive(Deserialize)]
+struct DryRunResults {
+    matches: usize,
+    limit: Option<usize>,
+}
+
+impl Client {
+    /// The ids in a range that some replica has and that are not among the `listed` ones. `None` if the server does not
+    /// tell, or if they are too many.
+    pub(in crate::weaviate) async fn unlisted(
+        &self,
+        collection: &Replicated,
+        tenant: &Tenant,
+        range: &RangeInclusive<ObjectId>,
+        listed: Vec<ObjectId>,
+    ) -> Result<Option<Vec<ObjectId>>> {
+        let (mut found, allowed) = {
+            let block = collection.block.lock();
+            if !block.is_on || block.is_search_refused {
+                return Ok(None);
+            }
+            let allowed = MAX_UNLISTED.saturating_sub(block.unlisted.len());
+            (ids_within(&block.unlisted, tenant, range), allowed)
+        };
+        let mut known: Vec<u128> = listed.iter().chain(&found).map(|id| id.to_u128()).collect();
+        known.sort_unstable();
+        known.dedup();
+        let search = Search {
+            client: self,
+            collection,
+            tenant,
+            known,
+        };
+        let whole = search
+            .gap(range.start().to_u128(), range.end().to_u128())
+            .await?;
+        let Some(whole) = whole.filter(|gap| gap.unknown <= allowed) else {
+            return Ok(None);
+        };
+        let Some(new) = search.ids_in(whole).await? else {
+            return Ok(None);
+        };
+        let key = |id: &ObjectId| Key {
+            tenant: tenant.clone(),
+            id: *id,
+        };
+        collection.block.lock().unlisted.extend(new.iter().map(key));
+        found.extend(new);
+        Ok(Some(found))
+    }
+}
+
+struct Search<'a> {
+    client: &'a Client,
+    collection: &'a Replicated,
+    tenant: &'a Tenant,
+    /// Sorted.
+    known: Vec<u128>,
+}
+
+impl Search<'_> {
+    /// The unknown ids; `None` if the counts contradict each other.
+    async fn ids_in(&self, whole: Gap) -> Result<Option<Vec<ObjectId>>> {
+        let (mut gaps, mut ids) = (vec![whole], Vec::new());
+        loop {
+            gaps.retain(|gap| gap.unknown > 0);
+            let single = gaps.extract_if(.., |gap| gap.first == gap.last);
+            ids.extend(single.map(|gap| ObjectId::from_u128(gap.first)));
+            if gaps.is_empty() {
+                return Ok(Some(ids));
+            }
+            let halves: Vec<_> = gaps.iter().map(|gap| self.halves(gap)).collect();
+            let halves = stream::iter(halves).buffered(AT_ONCE);
+            let halves: Vec<Option<[Gap; 2]>> = halves.try_collect().await?;
+            let Some(halves) = halves.into_iter().collect::<Option<Vec<_>>>() else {
+                return Ok(None);
+            };
+            gaps = halves.into_iter().flatten().collect();
+        }
+    }
+
+    /// Divides a range at the highest bit in which its ends differ, so that few prefixes describe each half.
+    async fn halves(&self, gap: &Gap) -> Result<Option<[Gap; 2]>> {
+        let bit = (gap.first ^ gap.last).ilog2();
+        let middle = gap.last >> bit << bit;
+        let lower = self.gap(gap.first, middle - 1).await?;
+        Ok(lower.and_then(|lower| {
+            let upper = Gap {
+                first: middle,
+                last: gap.last,
+                unknown: gap.unknown.checked_sub(lower.unknown)?,
+            };
+            Some([lower, upper])
+        }))
+    }
+
+    /// `None` if the server refuses, or counts fewer ids than are known: its filter misses ids that were first written in
+    /// upper case.
+    async fn gap(&self, first: u128, last: u128) -> Result<Option<Gap>> {
+        let known = self.known.partition_point(|id| *id <= last)
+            - self.known.partition_point(|id| *id < first);
+        let unknown = self
+            .count(first, last)
+            .await?
+            .and_then(|all| all.checked_sub(known));
+        Ok(unknown.map(|unknown| Gap {
+            first,
+            last,
+            unknown,
+        }))
+    }
+
+    async fn count(&self, first: u128, last: u128) -> Result<Option<usize>> {
+        // A prefix is one seek in the server's index. A comparison would read half of the index.
+        let like =
+            |prefix| json!({"path": ["id"], "operator": "Like", "valueText": format!("{prefix}*")});
+        let mut operands: Vec<Value> = prefixes(first, last).into_iter().map(like).collect();
+        let filter = match operands.len() {
+            1 => operands.remove(0),
+            _ => json!({"operator": "Or", "operands": operands}),
+        };
+        let matching = json!({"class": self.collection.name.as_str(), "where": filter});
+        let body = json!({"dryRun": true, "output": "minimal", "match": matching});
+        let tenant = self.tenant.name().map(|name| format!("&tenant={name}"));
+        let level = self.client.highest_level().name();
+        let path = format!(
+            "batch/objects?consistency_level={level}{}",
+            tenant.unwrap_or_default()
+        );
+        let body = Some(Bytes::from(body.to_string()));
+        let sent = self
+            .client
+            .send(Method::DELETE, &path, body, Patience::Read)
+            .await;
+        match sent.and_then(|reply| self.client.parse::<DryRun>("count ids", &reply)) {
+            // Some servers stop counting at their limit.
+            Ok(DryRun { results }) => {
+                Ok(Some(results.matches).filter(|_| results.limit != Some(results.matches)))
+            }
+            Err(error) if error.is_unavailable() => Err(error),
+            Err(_) => {
+                self.collection.block.lock().is_search_refused = true;
+                Ok(None)
+            }
+        }
+    }
+}
+
+/// The fewest beginnings of ids, as text, that match exactly this range.
+fn prefixes(mut first: u128, last: u128) -> Vec<String> {
+    let mut prefixes = Vec::new();
+    loop {
+        let fits =
+            |digits: &u32| first & low_digits(*digits) == 0 && first | low_digits(*digits) <= last;
+        let free = (0..=32).rev().find(fits).unwrap_or(0);
+        let (mut fixed, text) = (32 - free, ObjectId::from_u128(first).to_string());
+        let is_fixed = |letter: &char| {
+            let is_wanted = fixed > 0;
+            fixed = fixed.saturating_sub(u32::from(*letter != '-'));
+            is_wanted
+        };
+        prefixes.push(text.chars().take_while(is_fixed).collect());
+        match first | low_digits(free) {
+            end if end >= last => return prefixes,
+            end => first = end + 1,
+        }
+    }
+}
+
+/// A number whose last hexadecimal digits are `f`.
+fn low_digits(digits: u32) -> u128 {
+    u128::MAX.checked_shr(128 - 4 * digits).unwrap_or(0)
+}
+
+/// The id in a range that ends with the most `f`. A page that ends there needs few prefixes, and so does the next one.
+pub(in crate::weaviate) fn round_end(range: RangeInclusive<ObjectId>) -> ObjectId {
+    let (first, last) = (range.start().to_u128(), range.end().to_u128());
+    let mut ends = (0..=32).rev().map(|digits| first | low_digits(digits));
+    ObjectId::from_u128(ends.find(|end| *end <= last).unwrap_or(last))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefixes_match_exactly_the_ids_of_their_range() {
+        assert_eq!(prefixes(0, u128::MAX), [""]);
+        assert_eq!(prefixes(0xe << 124, u128::MAX), ["e", "f"]);
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..200 {
+            let first = random.u128(1..u128::MAX / 2);
+            let last = first + (random.u128(..) >> random.u32(2..128));
+            let prefixes = prefixes(first, last);
+            for id in [first - 1, first, random.u128(first..=last), last, last + 1] {
+                let text = ObjectId::from_u128(id).to_string();
+                let matches = prefixes.iter().filter(|it| text.starts_with(*it)).count();
+                assert_eq!(matches, usize::from((first..=last).contains(&id)), "{text}");
+            }
+        }
+    }
+}

@@ -1,0 +1,611 @@
+//! Collections with three replicas, of which one has missed writes.
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{
+    Activity, Dumped, Fault, Object, Rule, Settings, Store, When, sample_definition,
+};
+use serde_json::json;
+use support::program::{Ended, Moment, World};
+use support::status;
+
+const TIME_BASED: &str = "TimeBasedResolution";
+const DELETE_ON_CONFLICT: &str = "DeleteOnConflict";
+const STRATEGIES: [&str; 3] = [TIME_BASED, "NoAutomatedResolution", DELETE_ON_CONFLICT];
+/// The node that misses writes.
+const STALE: usize = 3;
+
+const BLOCK: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
+const SEARCH_BY_DRY_RUN: (&str, &str) = ("DELETE", "/v1/batch/objects");
+const MOVE: &str = "col copy Article Copy --block-writes --switch-alias Current --drain 1ms";
+
+/// How a cluster is set up.
+#[derive(Clone, Copy, Debug)]
+struct Setup {
+    strategy: &'static str,
+    has_tenants: bool,
+    version: &'static str,
+    is_balanced: bool,
+}
+
+const USUAL: Setup = Setup {
+    strategy: TIME_BASED,
+    has_tenants: false,
+    version: "1.40.0",
+    is_balanced: false,
+};
+
+/// Each strategy with and without tenants.
+fn setups() -> impl Iterator<Item = Setup> {
+    let of = |strategy| {
+        [false, true].map(|has_tenants| Setup {
+            strategy,
+            has_tenants,
+            ..USUAL
+        })
+    };
+    STRATEGIES.into_iter().flat_map(of)
+}
+
+/// Three nodes with 60 objects in `Article`. The program talks to the third node, or to a balancer.
+struct Cluster {
+    world: World,
+    nodes: Vec<World>,
+}
+
+impl Cluster {
+    fn new(setup: Setup) -> Self {
+        let store = Store::cluster(3);
+        let mut definition = sample_definition("Article");
+        definition["replicationConfig"] = json!({"factor": 3, "deletionStrategy": setup.strategy});
+        definition["multiTenancyConfig"] = json!({"enabled": setup.has_tenants});
+        store.create(&definition).unwrap();
+        for tenant in ["amber", "blue"] {
+            store.add_tenant("Article", tenant, Activity::Hot);
+        }
+        store.fill("Article", 60, 4, 1);
+        store.advance_clock(Duration::from_mins(10));
+        let settings = || Settings {
+            version: setup.version.to_owned(),
+            ..Settings::default()
+        };
+        let front = if setup.is_balanced {
+            store.balancer()
+        } else {
+            store.node(STALE)
+        };
+        Cluster {
+            world: World::over(settings(), front),
+            nodes: (1..=3)
+                .map(|node| World::over(settings(), store.node(node)))
+                .collect(),
+        }
+    }
+
+    /// A cluster whose third node was down while objects were inserted, updated and deleted.
+    fn stale(setup: Setup, inserted: usize) -> Self {
+        let cluster = Cluster::new(setup);
+        cluster.miss(|store| change(store, inserted));
+        cluster
+    }
+
+    fn store(&self) -> &Store {
+        self.world.store()
+    }
+
+    fn miss(&self, writes: impl FnOnce(&Store)) {
+        self.store().set_down(STALE, true);
+        writes(self.store());
+        self.store().set_down(STALE, false);
+        self.store().advance_clock(Duration::from_mins(10));
+    }
+
+    fn node_urls(&self) -> String {
+        let flags = self
+            .nodes
+            .iter()
+            .map(|node| format!(" --node-url {}", node.sandbox.url()));
+        flags.collect()
+    }
+
+    /// The objects of the only archive in `backups`.
+    fn archived(&self) -> Vec<Dumped> {
+        let archives = self.world.archives("backups");
+        assert_eq!(archives.len(), 1, "{archives:?}");
+        let (other, path) = (World::new(Settings::default()), self.world.at("backups"));
+        let restore = format!("col restore {path}/{} --replication-factor 1", archives[0]);
+        other.run(&restore).with(0);
+        other.store().dump("Article")
+    }
+
+    /// Lets the server repair its replicas once the program has said that it waits.
+    fn run_until_repaired(&self, words: &str) -> Ended {
+        let running = self.world.start(words);
+        running.says("is stale");
+        self.store().repair_replicas();
+        running.wait()
+    }
+
+    /// While the block arrives, the other nodes acknowledge writes that the third one refuses.
+    fn write_during_block(&self, inserted: usize) {
+        let store = self.store().clone();
+        self.world.at_request(1, BLOCK, move || {
+            store.set_deaf(STALE, true);
+            change(&store, inserted);
+            store.set_deaf(STALE, false);
+        });
+    }
+
+    #[track_caller]
+    fn assert_on_every_replica(&self, name: &str, expected: &[Dumped]) {
+        for node in 1..=3 {
+            let found = self.store().replica(node).dump(name);
+            assert!(
+                found == expected,
+                "node {node} has {} of {} objects",
+                found.len(),
+                expected.len()
+            );
+        }
+    }
+}
+
+/// Updates five objects, deletes four, and inserts some.
+fn change(store: &Store, inserted: usize) {
+    for (at, dumped) in store.dump("Article").iter().step_by(6).take(9).enumerate() {
+        let updated = (at < 5).then(|| updated(store, dumped, 1_000));
+        store.put("Article", &dumped.tenant, dumped.id, updated);
+    }
+    store.fill("Article", inserted, 4, 2);
+}
+
+/// The object with other properties, and a stamp that is later by this many milliseconds.
+fn updated(store: &Store, dumped: &Dumped, later: i64) -> Object {
+    let mut object = Object::clone(&store.object("Article", &dumped.tenant, dumped.id).unwrap());
+    object.properties = r#"{"title":"changed"}"#.into();
+    object.updated += later;
+    object
+}
+
+#[track_caller]
+fn assert_says(ended: &Ended, words: &str) {
+    assert!(
+        ended.stderr.contains(words) || ended.stdout.contains(words),
+        "no `{words}` in {ended:#?}"
+    );
+}
+
+#[test]
+fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object() {
+    for setup in setups() {
+        for transport in ["rest", "grpc"] {
+            let cluster = Cluster::stale(setup, 0);
+            let truth = cluster.store().dump("Article");
+            let ended = cluster
+                .world
+                .run(&format!(
+                    "col backup Article --transport {transport} --batch-size 7"
+                ))
+                .with(0);
+            assert!(!ended.stderr.contains("proven"), "{ended:#?}");
+            assert!(cluster.archived() == truth, "{setup:?} over {transport}");
+            assert_eq!(cluster.world.sandbox.count("DELETE", "/"), 0);
+        }
+    }
+}
+
+#[test]
+fn objects_that_the_answering_replica_lacks_rule_out_success() {
+    for setup in setups() {
+        // As many insertions as deletions: the stale replica has the right number of objects.
+        let cluster = Cluster::stale(setup, 4);
+        let truth = cluster.store().dump("Article");
+        let commands = [
+            "col backup Article",
+            "col backup Article --output -",
+            "col copy Article Copy",
+            "col diff Article Article",
+            "col clear Article --force --backup-to cleared",
+        ];
+        for words in commands {
+            assert_says(
+                &cluster
+                    .world
+                    .run(&format!("{words} --retry-for 50ms"))
+                    .with(5),
+                "is stale",
+            );
+        }
+        assert!(cluster.store().dump("Article") == truth, "{setup:?}");
+        assert_eq!(cluster.world.archives("backups"), [""; 0]);
+    }
+}
+
+#[test]
+fn a_backup_and_a_copy_wait_for_the_repair_and_read_what_they_have_missed() {
+    for setup in setups() {
+        let cluster = Cluster::stale(setup, 7);
+        cluster.run_until_repaired("col backup Article").with(0);
+        assert!(
+            cluster.archived() == cluster.store().dump("Article"),
+            "{setup:?}"
+        );
+
+        let cluster = Cluster::stale(setup, 7);
+        cluster.run_until_repaired("col copy Article Copy").with(0);
+        cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
+    }
+}
+
+#[test]
+fn an_inactive_tenant_is_not_read_from_a_stale_replica() {
+    let cluster = Cluster::stale(
+        Setup {
+            has_tenants: true,
+            ..USUAL
+        },
+        4,
+    );
+    for tenant in ["amber", "blue"] {
+        cluster
+            .store()
+            .set_activity("Article", tenant, Activity::Cold);
+    }
+    let words = "col backup Article --activate-tenants --resume --retry-for 50ms";
+    assert_says(&cluster.world.run(words).with(5), "is stale");
+    cluster.store().repair_replicas();
+    cluster.world.run(words).with(0);
+    assert!(cluster.archived() == cluster.store().dump("Article"));
+}
+
+#[test]
+fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
+    for setup in setups() {
+        for (version, is_balanced, read) in [
+            (
+                "1.40.0",
+                true,
+                "col clear Article --force --backup-to backups",
+            ),
+            ("1.32.0", false, "col backup Article --verify"),
+        ] {
+            let cluster = Cluster::stale(
+                Setup {
+                    version,
+                    is_balanced,
+                    ..setup
+                },
+                4,
+            );
+            let (truth, nodes) = (cluster.store().dump("Article"), cluster.node_urls());
+            let words = format!("{read} --consistency all --batch-size 7 {nodes}");
+            cluster.world.run(&words).with(0);
+            assert!(cluster.archived() == truth, "{setup:?} on {version}");
+        }
+    }
+}
+
+#[test]
+fn too_few_addresses_and_those_of_another_cluster_are_refused() {
+    let (cluster, other) = (Cluster::new(USUAL), Cluster::new(USUAL));
+    let first = format!("--node-url {}", cluster.nodes[0].sandbox.url());
+    let twice = cluster
+        .world
+        .run(&format!("col backup Article {first} {first}/v1"))
+        .with(2);
+    assert_says(&twice, "2 different nodes, not 1");
+    let foreign = cluster
+        .world
+        .run(&format!("col backup Article {}", other.node_urls()))
+        .with(2);
+    assert_says(&foreign, "is not a node of the cluster");
+}
+
+#[test]
+fn a_read_does_not_delete_an_object_that_was_inserted_again() {
+    let cluster = Cluster::new(Setup {
+        strategy: DELETE_ON_CONFLICT,
+        has_tenants: true,
+        ..USUAL
+    });
+    let (store, truth) = (cluster.store(), cluster.store().dump("Article"));
+    for dumped in truth.iter().take(3) {
+        let object = store.object("Article", &dumped.tenant, dumped.id).unwrap();
+        store.put("Article", &dumped.tenant, dumped.id, None);
+        cluster.miss(|store| {
+            store.put(
+                "Article",
+                &dumped.tenant,
+                dumped.id,
+                Some(Object::clone(&object)),
+            )
+        });
+    }
+    cluster
+        .world
+        .run(&format!(
+            "col backup Article --verify {}",
+            cluster.node_urls()
+        ))
+        .with(0);
+    assert!(cluster.archived() == truth);
+    for flags in ["--retry-for 50ms", "--consistency one"] {
+        cluster.nodes[0].run(&format!("col backup Article --restart --verify {flags}"));
+    }
+    assert!(store.dump("Article") == truth);
+}
+
+#[test]
+fn a_read_without_a_proof_is_marked() {
+    let cluster = Cluster::new(Setup {
+        version: "1.32.0",
+        ..USUAL
+    });
+    let world = &cluster.world;
+    let ended = world
+        .run("col backup Article --metrics-file metrics")
+        .with(0);
+    assert_eq!(
+        ended.stderr.matches("it is not proven").count(),
+        1,
+        "{ended:#?}"
+    );
+    assert_says(&world.run("backups ls").with(0), "replicas:unproven");
+    let metrics = std::fs::read_to_string(world.at("metrics")).unwrap();
+    assert!(
+        metrics.contains("elysiactl_last_unproven_timestamp_seconds{"),
+        "{metrics}"
+    );
+    world
+        .run("col restore latest --from backups --name Latest")
+        .with(0);
+
+    world
+        .run("col backup Article --output one --consistency one")
+        .with(0);
+    assert_says(
+        &world.run("backups ls --from one").with(0),
+        "replicas:not-compared",
+    );
+    for words in [
+        "col backup Article --output all",
+        "col copy Article Copy",
+        "col diff Article Latest",
+    ] {
+        world.run(&format!("{words} --consistency all")).with(3);
+    }
+}
+
+#[test]
+fn what_cannot_be_proven_is_refused_before_any_change() {
+    let old = Cluster::new(Setup {
+        version: "1.32.0",
+        ..USUAL
+    });
+    let new = Cluster::new(USUAL);
+    for (cluster, flags) in [(&old, ""), (&new, "--consistency one")] {
+        for words in [MOVE, "col clear Article --force --backup-to backups"] {
+            assert_says(
+                &cluster.world.run(&format!("{words} {flags}")).with(14),
+                "needs a proof",
+            );
+        }
+        assert_eq!(cluster.world.writes(), [""; 0]);
+    }
+}
+
+#[test]
+fn a_move_has_the_writes_that_its_node_missed_while_the_block_arrived() {
+    for setup in setups() {
+        let other = if setup.has_tenants {
+            ("1.40.0", true)
+        } else {
+            ("1.32.0", false)
+        };
+        for (version, is_balanced) in [("1.40.0", false), other] {
+            let cluster = Cluster::new(Setup {
+                version,
+                is_balanced,
+                ..setup
+            });
+            let nodes = if version == "1.32.0" {
+                cluster.node_urls()
+            } else {
+                String::new()
+            };
+            cluster.store().add_alias("Current", "Article");
+            cluster.write_during_block(2);
+            cluster
+                .world
+                .run(&format!("{MOVE} --verify --force {nodes}"))
+                .with(0);
+            assert_eq!(cluster.store().count("Article"), 58);
+            cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
+            assert_eq!(cluster.store().aliases()["Current"], "Copy");
+        }
+    }
+}
+
+#[test]
+fn a_blocked_backup_and_a_blocked_clear_have_those_writes_too() {
+    for words in [
+        "col backup Article --batch-size 7",
+        "col clear Article --force --backup-to backups",
+    ] {
+        let cluster = Cluster::new(USUAL);
+        cluster.write_during_block(4);
+        cluster
+            .world
+            .run(&format!("{words} --block-writes --transport grpc"))
+            .with(0);
+        let expected = Cluster::stale(USUAL, 4).store().dump("Article");
+        assert!(cluster.archived() == expected, "{words}");
+    }
+}
+
+#[test]
+fn a_key_that_may_not_delete_ends_the_block_and_waits_for_the_repair() {
+    let cluster = Cluster::new(USUAL);
+    let (method, path) = SEARCH_BY_DRY_RUN;
+    let rule = Rule::new(
+        method,
+        &format!("{path}?consistency_level"),
+        When::Always,
+        status(403),
+    );
+    cluster.world.sandbox.faults().add(rule);
+    cluster.store().add_alias("Current", "Article");
+    cluster.write_during_block(4);
+    let running = cluster.world.start(MOVE);
+    running.says("waiting for it");
+    assert_eq!(cluster.store().read_only_shards("Article"), [""; 0]);
+    assert_eq!(cluster.store().aliases()["Current"], "Article");
+    cluster.store().repair_replicas();
+    running.wait().with(0);
+    cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
+}
+
+#[test]
+fn a_move_that_is_killed_at_any_request_of_the_block_loses_no_write() {
+    let points = [
+        (1, BLOCK),
+        (1, SEARCH_BY_DRY_RUN),
+        (40, SEARCH_BY_DRY_RUN),
+        (2, BATCH),
+        (1, ("PUT", "/v1/aliases/")),
+    ];
+    for (number, kind) in points {
+        let cluster = Cluster::new(USUAL);
+        cluster.store().add_alias("Current", "Article");
+        cluster.write_during_block(2);
+        let words = format!("{MOVE} --resume");
+        let killed = cluster
+            .world
+            .run_killed(&words, number, kind, Moment::After);
+        assert!(killed.signal.is_some(), "{killed:#?}");
+        cluster
+            .world
+            .run(&format!("{words} {}", cluster.node_urls()))
+            .with(0);
+        cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
+        assert_eq!(cluster.store().aliases()["Current"], "Copy");
+    }
+}
+
+#[test]
+fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
+    for setup in setups() {
+        for node in [1, STALE] {
+            let cluster = Cluster::new(setup);
+            cluster.world.run("col backup Article").with(0);
+            for (name, words) in [
+                ("Restored", "col restore latest --from backups --name"),
+                ("Copy", "col copy Article"),
+            ] {
+                for (number, is_deaf) in [(2, true), (4, false)] {
+                    let store = cluster.store().clone();
+                    cluster
+                        .world
+                        .at_request(number, BATCH, move || store.set_deaf(node, is_deaf));
+                }
+                cluster
+                    .world
+                    .run(&format!("{words} {name} --batch-size 10 --workers 1"))
+                    .with(0);
+                cluster.assert_on_every_replica(name, &cluster.store().dump("Article"));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_restore_does_not_succeed_while_a_node_is_down() {
+    for version in ["1.40.0", "1.32.0"] {
+        let cluster = Cluster::new(Setup { version, ..USUAL });
+        cluster.world.run("col backup Article").with(0);
+        let store = cluster.store().clone();
+        cluster
+            .world
+            .at_request(2, BATCH, move || store.set_down(1, true));
+        let words = "col restore latest --from backups --name Restored --batch-size 10 --resume --retry-for 50ms";
+        assert_says(&cluster.world.run(words).with(5), "`node1` is down");
+        cluster.store().set_down(1, false);
+        cluster.world.run(words).with(0);
+        cluster.assert_on_every_replica("Restored", &cluster.store().dump("Article"));
+    }
+}
+
+#[test]
+fn random_failures_never_make_a_wrong_backup_succeed() {
+    for (seed, setup) in (0..).zip(setups()) {
+        let cluster = Cluster::stale(
+            Setup {
+                is_balanced: true,
+                ..setup
+            },
+            4,
+        );
+        let when = When::Chance(0.03, seed);
+        cluster.world.sandbox.faults().add(Rule::new(
+            "GET",
+            "/v1/objects",
+            when,
+            Fault::ResetAfter,
+        ));
+        let ended = cluster
+            .world
+            .run("col backup Article --batch-size 9 --retry-for 2s");
+        match ended.code {
+            Some(0) => assert!(
+                cluster.archived() == cluster.store().dump("Article"),
+                "{setup:?}"
+            ),
+            _ => assert_eq!(setup.strategy, DELETE_ON_CONFLICT, "{ended:#?}"),
+        }
+    }
+}
+
+#[test]
+fn one_replica_causes_no_request_about_replicas() {
+    let world = World::with(30);
+    world
+        .run("col copy Article Copy --block-writes --verify")
+        .with(0);
+    world.run("col backup Article").with(0);
+    for request in world.sandbox.requests() {
+        let path = &request.path;
+        assert!(
+            !path.contains("consistency_level") && !path.contains("node_name"),
+            "{path}"
+        );
+    }
+    assert_eq!(
+        world
+            .sandbox
+            .count(SEARCH_BY_DRY_RUN.0, SEARCH_BY_DRY_RUN.1),
+        0
+    );
+}
+
+#[test]
+fn an_update_that_appears_long_after_its_stamp_is_caught_up() {
+    for (flags, code) in [("", 3), ("--catch-up", 0), ("--block-writes", 0)] {
+        let world = World::with(30);
+        let store = world.store().clone();
+        store.advance_clock(Duration::from_mins(10));
+        world.at_request(2, BATCH, move || {
+            let first = &store.dump("Article")[0];
+            store.put("Article", "", first.id, Some(updated(&store, first, 1)));
+        });
+        world
+            .run(&format!(
+                "col copy Article Copy --batch-size 10 --workers 1 {flags}"
+            ))
+            .with(code);
+        assert_eq!(
+            world.store().dump("Copy") == world.store().dump("Article"),
+            code == 0
+        );
+    }
+}
