@@ -9,6 +9,7 @@ use super::session::Session;
 use crate::archive::Archive;
 use crate::commands::lookup;
 use crate::commands::obligations::definition;
+use crate::commands::permissions;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::model::{CollectionName, Definition, PropertyType, Tenant};
@@ -72,6 +73,7 @@ pub(crate) async fn list_details(
 pub async fn definitions(session: &Session, connection: &Connection) -> Result<Vec<Definition>> {
     let client = Client::new(connection, Role::Source)?;
     lookup::version(session, &client).await?;
+    permissions::warn_of_hidden_collections(session, &client).await?;
     let policy = session.context().policy;
     policy
         .run("list collections", || client.collections())

@@ -22,6 +22,7 @@ mod key_merge;
 mod lookup;
 mod obligations;
 mod pages;
+mod permissions;
 pub mod pipes;
 pub(crate) mod question;
 mod reconcile;

@@ -24,6 +24,7 @@ mod monitoring;
 mod object_stores;
 mod output;
 mod owner;
+mod permissions;
 mod pipes;
 mod plans;
 mod policies;

@@ -11,12 +11,13 @@ from pathlib import Path
 NODES = (1, 2, 3)
 
 
-def call(port, method, path, body=None):
+def call(port, method, path, body=None, key=None):
     """Sends a request to a node. Returns the status and the parsed reply."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
     try:
         text = None if body is None else json.dumps(body)
-        connection.request(method, f"/v1/{path}", text, {"Content-Type": "application/json"})
+        headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {key}"} if key else {})
+        connection.request(method, f"/v1/{path}", text, headers)
         reply = connection.getresponse()
         data = reply.read()
     finally:
@@ -24,9 +25,9 @@ def call(port, method, path, body=None):
     return reply.status, json.loads(data) if data[:1] in (b"{", b"[") else None
 
 
-def must(port, method, path, body=None):
+def must(port, method, path, body=None, key=None):
     """Like `call`, for a request that has to succeed. Returns the parsed reply."""
-    status, reply = call(port, method, path, body)
+    status, reply = call(port, method, path, body, key)
     if status >= 300:
         raise RuntimeError(f"{method} {path}: {status} {reply}")
     return reply

@@ -15,6 +15,7 @@ use crate::commands::lookup;
 use crate::commands::lookup::Found;
 use crate::commands::obligations::definition;
 use crate::commands::obligations::definition::Kept;
+use crate::commands::permissions::{self, Step};
 use crate::commands::session::Session;
 use crate::commands::session::estimate;
 use crate::commands::session::estimate::Cost;
@@ -123,6 +124,16 @@ pub(in crate::commands) async fn plan_clear(
     if found.is_there {
         check_tenants(request, &tenants, &inactive, method)?;
     }
+    let is_by_id = method == ClearMethod::ById && !request.delete_schema;
+    let recreates = !is_by_id && !request.delete_schema;
+    let steps = [
+        is_by_id.then_some(Step::DeleteObjects),
+        (!is_by_id && found.is_there).then_some(Step::DeleteCollection),
+        recreates.then_some(Step::CreateCollection),
+        (recreates && !tenants.is_empty()).then_some(Step::CreateTenants),
+        request.block_writes.then_some(Step::BlockWrites),
+    ];
+    permissions::check(session, &client, name.as_str(), &steps).await?;
     let to_activate: BTreeSet<Tenant> = match (method, request.inactive) {
         (ClearMethod::ById, ClearInactive::Activate) if !request.delete_schema => {
             inactive.iter().map(|name| Tenant::named(name)).collect()

@@ -8,6 +8,7 @@ use crate::commands::copy::CopyOptions;
 use crate::commands::copy::plan::alias;
 use crate::commands::lookup::Found;
 use crate::commands::obligations::definition::active;
+use crate::commands::permissions::{self, Step};
 use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::source::Seen;
@@ -263,6 +264,30 @@ impl Looked {
         Ok(())
     }
 
+    async fn check_permissions(&self, session: &Session) -> Result<()> {
+        let (request, ends) = (&self.request, &self.ends);
+        let blocks = request.block_writes.is_some();
+        let at_source = [blocks.then_some(Step::BlockWrites)];
+        permissions::check(
+            session,
+            &ends.source,
+            request.collection.as_str(),
+            &at_source,
+        )
+        .await?;
+        let is_new = !matches!(self.there, Collection::Found(_));
+        let at_target = [
+            Some(Step::WriteObjects),
+            (is_new && self.fitted.definition.has_tenants()?).then_some(Step::CreateTenants),
+            (blocks || request.catch_up).then_some(Step::DeleteObjects),
+            request.switch_alias.as_ref().map(|_| match self.aliased {
+                Some(_) => Step::SwitchAlias,
+                None => Step::CreateAlias,
+            }),
+        ];
+        permissions::check(session, &ends.target, request.name.as_str(), &at_target).await
+    }
+
     /// Refuses if the target's server or the keys do not allow this copy.
     pub async fn check(&self, session: &Session, group: &[Looked]) -> Result<()> {
         let request = &self.request;
@@ -296,6 +321,7 @@ impl Looked {
             let look = || client.check_reads_objects(name);
             policy.run("check the permissions of the key", look).await?;
         }
+        self.check_permissions(session).await?;
         self.check_skipped_tenants(group)?;
         if request.merge {
             self.check_is_no_source(session, group).await?;

@@ -35,6 +35,7 @@ use super::target::{
 };
 use super::verify::stage;
 use crate::archive::{Archive, Contents, Selection, TenantEntry};
+use crate::commands::permissions::{self, Step};
 use crate::error::Result;
 use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, State};
@@ -156,6 +157,16 @@ impl Looked {
             });
             policy.run("check the permissions of the key", look).await?;
         }
+        let (writes, is_new) = (
+            request.moves_objects(&self.archive),
+            !matches!(self.there, Collection::Found(_)),
+        );
+        let creates_tenants = writes && is_new && self.wanted.definition.has_tenants()?;
+        let steps = [
+            writes.then_some(Step::WriteObjects),
+            creates_tenants.then_some(Step::CreateTenants),
+        ];
+        permissions::check(session, client, name.as_str(), &steps).await?;
         questions::check_cost(session, self, earlier).await
     }
 

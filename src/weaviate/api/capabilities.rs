@@ -21,6 +21,8 @@ pub(crate) enum Capability {
     MixedVectors,
     Muvera,
     Aliases,
+    /// Requests need the permissions that docs/reference/permissions.md lists.
+    CurrentPermissions,
     RotationalQuantization,
     OneBitRotationalQuantization,
     SkipDefaultQuantization,
@@ -51,7 +53,7 @@ impl Capability {
             Self::MultiVectors => 29,
             Self::BlockMaxWand | Self::MixedVectors => 30,
             Self::Muvera => 31,
-            Self::Aliases | Self::RotationalQuantization => 32,
+            Self::Aliases | Self::CurrentPermissions | Self::RotationalQuantization => 32,
             // The second one was added within version 1.32.
             Self::OneBitRotationalQuantization | Self::SkipDefaultQuantization => 33,
             Self::FlatRotationalQuantization => 34,

@@ -6,10 +6,13 @@ use serde::Deserialize;
 
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, matches_glob};
+use crate::weaviate::Capability;
 use crate::weaviate::http::client::Client;
 
 /// A tenant name that is unlikely to match any pattern in a permission.
 const NO_TENANT: &str = "ELYSIACTL_no_such_tenant";
+
+const READ_COLLECTIONS: &str = "read_collections";
 
 impl Client {
     /// Refuses a key without permission to read all tenants, because its list of tenants may be incomplete or empty.
@@ -38,16 +41,48 @@ impl Client {
 
     /// True if the key may read every alias of the collection, as far as the server reports its permissions.
     pub async fn sees_aliases(&self, name: &CollectionName) -> Result<bool> {
+        let rights = self.rights().await?;
+        Ok(rights.is_empty() || rights.iter().any(|right| right.reads_aliases_of(name)))
+    }
+
+    /// True if the server reports that the key may read only some collections.
+    pub(crate) async fn may_hide_collections(&self) -> Result<bool> {
+        if self.key().is_none() {
+            return Ok(false);
+        }
+        let rights = self.rights().await?;
+        let mut reads = rights.iter().filter(|it| it.action == READ_COLLECTIONS);
+        Ok(reads.clone().next().is_some() && !reads.any(|it| is_every(it.collection())))
+    }
+
+    /// The actions that the server's report of the key's permissions rules out for a collection. Empty in case of doubt.
+    pub(crate) async fn lacking_actions(
+        &self,
+        name: &str,
+        actions: &[&'static str],
+    ) -> Result<Vec<&'static str>> {
+        if self.key().is_none() || !Capability::CurrentPermissions.is_in(self.version()) {
+            return Ok(Vec::new());
+        }
+        let rights = self.rights().await?;
+        // The key has read a definition, so a report without this action is not complete.
+        if !rights.iter().any(|it| it.action == READ_COLLECTIONS) {
+            return Ok(Vec::new());
+        }
+        let lacks = |action: &&str| !rights.iter().any(|it| it.may_allow(action, name));
+        Ok(actions.iter().copied().filter(lacks).collect())
+    }
+
+    /// The permissions of all roles of the key; none on a server without roles.
+    async fn rights(&self) -> Result<Vec<Right>> {
         let reply = match self.get("users/own-info").await {
             Ok(reply) if reply.status == StatusCode::OK => reply,
             Err(error) if error.is_transient() => return Err(error),
-            // A server without roles has no permissions to check.
-            _ => return Ok(true),
+            _ => return Ok(Vec::new()),
         };
         let own_info = serde_json::from_slice::<OwnInfo>(&reply.body).unwrap_or_default();
-        let roles = own_info.roles.unwrap_or_default();
-        let mut rights = roles.iter().flat_map(|role| &role.permissions);
-        Ok(roles.is_empty() || rights.any(|right| right.reads_aliases_of(name)))
+        let roles = own_info.roles.into_iter().flatten();
+        Ok(roles.flat_map(|role| role.permissions).collect())
     }
 
     /// The error for a refused count. GraphQL reports it in a reply with status 200.
@@ -85,31 +120,45 @@ struct Role {
 #[derive(Deserialize)]
 struct Right {
     action: String,
-    aliases: Option<OfAliases>,
+    #[serde(
+        alias = "aliases",
+        alias = "collections",
+        alias = "data",
+        alias = "tenants"
+    )]
+    scope: Option<Scope>,
 }
 
+/// Patterns for what a permission applies to.
 #[derive(Deserialize)]
-struct OfAliases {
+struct Scope {
     alias: Option<String>,
     collection: Option<String>,
 }
 
+fn is_every(pattern: &str) -> bool {
+    matches!(pattern, "*" | ".*")
+}
+
 impl Right {
+    fn collection(&self) -> &str {
+        let pattern = self.scope.as_ref().and_then(|it| it.collection.as_deref());
+        pattern.unwrap_or("*")
+    }
+
+    /// False only if it certainly does not: the server reads a pattern as a regular expression.
+    fn may_allow(&self, action: &str, name: &str) -> bool {
+        let pattern = self.collection().replace(".*", "*").to_lowercase();
+        let is_glob = |letter: char| letter.is_ascii_alphanumeric() || "_*".contains(letter);
+        self.action == action
+            && (!pattern.chars().all(is_glob) || matches_glob(&pattern, &name.to_lowercase()))
+    }
+
     fn reads_aliases_of(&self, name: &CollectionName) -> bool {
-        let Some(aliases) = self
-            .aliases
-            .as_ref()
-            .filter(|_| self.action == "read_aliases")
-        else {
-            return false;
-        };
-        let is_every = |pattern: &str| matches!(pattern, "*" | ".*");
-        let of = aliases
-            .collection
-            .as_deref()
-            .unwrap_or("*")
-            .replace(".*", "*");
-        aliases.alias.as_deref().is_none_or(is_every) && matches_glob(&of, name.as_str())
+        let has_every_alias = |scope: &Scope| scope.alias.as_deref().is_none_or(is_every);
+        self.action == "read_aliases"
+            && self.scope.as_ref().is_some_and(has_every_alias)
+            && matches_glob(&self.collection().replace(".*", "*"), name.as_str())
     }
 }
 

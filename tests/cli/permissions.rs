@@ -1,0 +1,93 @@
+//! Keys whose roles lack permissions. The sandbox only reports them; `tests/scripts/permissions.py` tries a real server.
+
+use elysiactl::sandbox::{Fault, Rule, Settings, When};
+use serde_json::{Value, json};
+use support::program::World;
+
+const ALL: [&str; 13] = [
+    "read_collections",
+    "create_collections",
+    "delete_collections",
+    "read_data",
+    "create_data",
+    "update_data",
+    "delete_data",
+    "read_tenants",
+    "create_tenants",
+    "update_tenants",
+    "read_aliases",
+    "create_aliases",
+    "update_aliases",
+];
+const MOVE: &str = "col copy Article Copy --block-writes --switch-alias Current --drain 1ms";
+
+/// A server that reports every action but `without`, on the collections that match `pattern`.
+fn world(without: &str, pattern: &str) -> World {
+    let world = World::new(Settings {
+        api_key: Some("secret".to_owned()),
+        ..Settings::default()
+    });
+    std::fs::write(world.path().join("key"), "secret").unwrap();
+    world.store().fill("Article", 5, 4, 1);
+    world.store().add_alias("Current", "Article");
+    let permission = |action: &str| {
+        let (_, things) = action.split_once('_').unwrap();
+        json!({"action": action, things: {"collection": pattern}})
+    };
+    let granted = ALL.into_iter().filter(|action| *action != without);
+    let permissions: Vec<Value> = granted.map(permission).collect();
+    let report = Fault::Status {
+        status: 200,
+        retry_after: None,
+        body: json!({"roles": [{"name": "one", "permissions": permissions}]}).to_string(),
+    };
+    let rule = Rule::new("GET", "/v1/users/own-info", When::Always, report);
+    world.sandbox.faults().add(rule);
+    world
+}
+
+#[test]
+fn a_missing_permission_is_found_before_the_first_change() {
+    for (words, action) in [
+        (MOVE, "update_tenants"),
+        (MOVE, "update_aliases"),
+        (MOVE, "delete_data"),
+        ("col copy Article Copy", "update_data"),
+        (
+            "col restore latest --from backups --name Copy",
+            "create_data",
+        ),
+        ("col clear Article --force", "delete_collections"),
+    ] {
+        let (world, words) = (world(action, "*"), format!("{words} --api-key-file key"));
+        world.run("col backup Article --api-key-file key").with(0);
+        let dry = world.run(&format!("{words} --dry-run")).with(0);
+        let refused = world.run(&words).with(12);
+        for ended in [dry, refused] {
+            assert!(ended.stderr.contains(action), "{ended:#?}");
+        }
+        assert_eq!(world.writes(), [""; 0]);
+    }
+}
+
+#[test]
+fn only_a_pattern_that_cannot_match_refuses() {
+    for (pattern, code) in [("Article", 12), ("(Article|Copy)", 0), (".*", 0)] {
+        let words = format!("{MOVE} --api-key-file key");
+        world("", pattern).run(&words).with(code);
+    }
+}
+
+#[test]
+fn a_backup_of_all_collections_warns_if_the_key_may_not_see_all() {
+    for (pattern, warns) in [("*", false), ("Art*", true)] {
+        let words = "col backup --all --api-key-file key --json";
+        let ended = world("", pattern).run(words).with(0);
+        let summary = ended.stdout.lines().last().unwrap();
+        assert_eq!(
+            summary.contains("only some collections"),
+            warns,
+            "{summary}"
+        );
+    }
+}

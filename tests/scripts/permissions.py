@@ -1,0 +1,168 @@
+#!/usr/bin/env python3
+"""Tries each row of docs/reference/permissions.md on a server with roles, which it starts from a given binary.
+
+With exactly the permissions of its row, a command must succeed. Without one of them, it must not succeed without a
+warning, and if it fails, it must have changed nothing.
+"""
+
+import argparse
+import os
+import re
+import secrets
+import subprocess
+import sys
+import tempfile
+import uuid
+from pathlib import Path
+
+from cluster import call, must, wait_until
+
+PAGE = Path(__file__).parents[2] / "docs/reference/permissions.md"
+# The words for the command in the first cell of each row.
+COMMANDS = {
+    "col ls": "col ls",
+    "col diff": "col diff Source Source2",
+    "col backup": "col backup Source --verify",
+    "col backup --block-writes": "col backup Source --block-writes",
+    "col restore": "col restore {archives}/{archive} --name Target",
+    "col copy": "col copy Source Target",
+    "col copy --catch-up": "col copy Source Target --catch-up",
+    "col copy --block-writes --switch-alias": "col copy Source Target --block-writes --switch-alias Current --drain 1ms",
+    "col clear --method recreate": "col clear Source --force --method recreate",
+    "col clear --method by-id": "col clear Source --force --method by-id",
+}
+NAMES = ("Source", "Source2", "Target", "ELYSIACTL_*")
+
+
+class Node:
+    """A server with the user `root`, and `tested`, who has one role."""
+
+    def __init__(self, options, folder):
+        self.port, self.program, self.folder = options.first_port, Path(options.program).resolve(), Path(folder)
+        self.root, self.tested = secrets.token_hex(16), secrets.token_hex(16)
+        settings = {
+            "PERSISTENCE_DATA_PATH": self.folder / "data",
+            "AUTHENTICATION_APIKEY_ENABLED": "true",
+            "AUTHENTICATION_APIKEY_ALLOWED_KEYS": f"{self.root},{self.tested}",
+            "AUTHENTICATION_APIKEY_USERS": "root,tested",
+            "AUTHORIZATION_RBAC_ENABLED": "true",
+            "AUTHORIZATION_RBAC_ROOT_USERS": "root",
+            "DEFAULT_VECTORIZER_MODULE": "none",
+            "API_BASED_MODULES_DISABLED": "true",
+            "DISABLE_TELEMETRY": "true",
+            "GO_PROFILING_DISABLE": "true",
+            "CLUSTER_HOSTNAME": "node1",
+            "CLUSTER_ADVERTISE_ADDR": "127.0.0.1",
+            "RAFT_BOOTSTRAP_EXPECT": 1,
+            "GRPC_PORT": self.port + 1,
+            "CLUSTER_GOSSIP_BIND_PORT": self.port + 2,
+            "CLUSTER_DATA_BIND_PORT": self.port + 3,
+            "RAFT_PORT": self.port + 4,
+            "RAFT_INTERNAL_RPC_PORT": self.port + 5,
+        }
+        command = [options.server, "--scheme", "http", "--host", "127.0.0.1", "--port", str(self.port)]
+        env = {name: str(value) for name, value in settings.items()}
+        self.process = subprocess.Popen(command, env=env, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+    def must(self, method, path, body=None):
+        return must(self.port, method, path, body, self.root)
+
+    def reset(self, has_tenants):
+        call(self.port, "DELETE", "aliases/Current", key=self.root)
+        for definition in self.must("GET", "schema")["classes"]:
+            self.must("DELETE", f"schema/{definition['class']}")
+        for name in NAMES[:2]:
+            properties = [{"name": "title", "dataType": ["text"]}]
+            self.must("POST", "schema", {"class": name, "properties": properties, "multiTenancyConfig": {"enabled": has_tenants}})
+            place = {"class": name}
+            if has_tenants:
+                self.must("POST", f"schema/{name}/tenants", [{"name": "amber"}])
+                place["tenant"] = "amber"
+            objects = [place | {"id": str(uuid.UUID(int=n)), "properties": {"title": "a"}, "vector": [1, n]} for n in (1, 2)]
+            self.must("POST", "batch/objects", {"objects": objects})
+        self.must("POST", "aliases", {"alias": "Current", "class": "Source"})
+
+    def state(self, has_tenants):
+        """What a command that was refused must not have changed."""
+        names = sorted(definition["class"] for definition in self.must("GET", "schema")["classes"])
+        if "Source" not in names:
+            return names
+        objects = call(self.port, "GET", "objects?class=Source" + "&tenant=amber" * has_tenants, key=self.root)[1]
+        return names, objects, self.must("GET", "schema/Source/shards"), self.must("GET", "aliases")
+
+    def grant(self, actions):
+        """Gives `tested` these actions, and only on the collections that the commands use."""
+        call(self.port, "DELETE", "authz/roles/tried", key=self.root)
+        permissions = [{"action": action, action.split("_")[1]: {"collection": name}} for action in actions for name in NAMES]
+        self.must("POST", "authz/roles", {"name": "tried", "permissions": permissions})
+        self.must("POST", "authz/users/tested/assign", {"roles": ["tried"], "userType": "db"})
+
+    def run(self, words, key):
+        with tempfile.TemporaryDirectory(dir=self.folder) as home:
+            env = {"PATH": os.environ["PATH"], "HOME": home, "WEAVIATE_API_KEY": key}
+            urls = ["--url", f"http://127.0.0.1:{self.port}", "--grpc-url", f"http://127.0.0.1:{self.port + 1}"]
+            return subprocess.run(
+                [self.program, *words.split(), *urls], cwd=home, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+            )
+
+    def words(self, command, has_tenants):
+        """The command line, with an archive of the source at hand."""
+        archives = self.folder / f"archives-{has_tenants}"
+        if not archives.exists():
+            self.reset(has_tenants)
+            self.run(f"col backup Source --output {archives}", self.root).check_returncode()
+        return COMMANDS[command].format(archives=archives, archive=next(archives.glob("Source*.json*")).name)
+
+    def attempt(self, command, has_tenants, actions):
+        """Returns the finished process, and whether the server was changed."""
+        words = self.words(command, has_tenants)
+        self.reset(has_tenants)
+        self.grant(actions)
+        before = self.state(has_tenants)
+        ended = self.run(words, self.tested)
+        return ended, self.state(has_tenants) != before
+
+
+def rows():
+    """Each command with its permissions, without and with tenants."""
+    for line in PAGE.read_text().splitlines():
+        cells = [re.findall("`([^`]+)`", cell) for cell in line.split("|")[1:-1]]
+        if len(cells) == 3 and cells[0]:
+            yield cells[0][0], False, cells[1]
+            yield cells[0][0], True, cells[1] + cells[2]
+
+
+def faults(node, command, has_tenants, actions):
+    ended, _ = node.attempt(command, has_tenants, actions)
+    if ended.returncode != 0:
+        yield f"exit code {ended.returncode}: {ended.stderr}"
+    for missing in actions:
+        lacking, is_changed = node.attempt(command, has_tenants, [it for it in actions if it != missing])
+        if lacking.returncode != 0 and is_changed:
+            yield f"without {missing}, exit code {lacking.returncode} after a change"
+        if lacking.returncode == 0 and lacking.stderr.count("warning") <= ended.stderr.count("warning") and lacking.stdout == ended.stdout:
+            yield f"{missing} is not needed"
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--server", required=True, help="a Weaviate binary, 1.32 or later")
+    parser.add_argument("--program", default="target/release/elysiactl")
+    parser.add_argument("--first-port", type=int, default=22900, help="the first of six ports")
+    options, has_failed = parser.parse_args(), False
+    with tempfile.TemporaryDirectory() as folder:
+        node = Node(options, folder)
+        try:
+            wait_until("the server does not start", lambda: node.must("GET", "schema"))
+            for command, has_tenants, actions in rows():
+                found = list(faults(node, command, has_tenants, actions))
+                print(f"{command}{', with tenants' * has_tenants}: {'; '.join(found) or 'as documented'}", flush=True)
+                has_failed |= bool(found)
+        finally:
+            node.process.kill()
+            node.process.wait()
+    return int(has_failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
