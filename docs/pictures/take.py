@@ -17,7 +17,7 @@ import time
 from rich.console import Console
 from rich.text import Text
 
-WIDTH = 100
+WIDTH = 120
 HERE = pathlib.Path(__file__).resolve().parent
 
 
@@ -56,7 +56,7 @@ def save_report(page, replace):
         text = text.replace(found, shown)
     page.write_text(text)
     flags = "--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync"
-    flags += " --user-data-dir=browser --hide-scrollbars --window-size=1000,1400" + (" --no-sandbox" if os.geteuid() == 0 else "")
+    flags += " --user-data-dir=browser --hide-scrollbars --window-size=1000,1650" + (" --no-sandbox" if os.geteuid() == 0 else "")
     subprocess.run(["chromium", *flags.split(), f"--screenshot={HERE / 'report.png'}", page.as_uri()], check=True, capture_output=True)
 
 
@@ -65,16 +65,16 @@ def take_all(program, env, shown):
         save(name, command, shoot(program, command, env, ready), shown)
 
     half = r" [4-6]\d%"
-    backup = [program, *"col backup Article -o nightly --rate 2000/s --report html --resume --verify -q".split()]
+    backup = [program, *"col backup Article -o nightly --rate 200/s --batch-size 100 --report html --resume --verify -q".split()]
     with subprocess.Popen(backup, env=env) as run:
         time.sleep(1)
         take("watch", "jobs watch", half)
         run.kill()
     subprocess.run(backup, env=env, check=True)
     save_report(next(pathlib.Path.cwd().glob("nightly/.*report.html")), shown)
-    take("prompt", "col clear Article", r"\):$")
-    take("error", "col backup Articel -o backups", "hint:")
-    take("progress", "col backup Article -o backups --rate 4000/s", half)
+    subprocess.run([program, *"col copy Article ArticleCopy -q".split()], env=env, check=True)
+    take("prompt", "col rm ArticleCopy", r"\):$")
+    take("progress", "col backup Article -o backups --rate 400/s --batch-size 100", half)
 
 
 def main():
@@ -82,7 +82,7 @@ def main():
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         os.chdir(folder)
         env = {"HOME": folder, "PATH": os.environ["PATH"], "TERM": "xterm-256color", "LANG": "C.UTF-8"}
-        with subprocess.Popen([program, "sandbox", "--port", "0", "--objects", "20000"], stdout=subprocess.PIPE, text=True, env=env) as sandbox:
+        with subprocess.Popen([program, "sandbox", "--port", "0", "--objects", "2000", "--dims", "64"], stdout=subprocess.PIPE, text=True, env=env) as sandbox:
             try:
                 url = sandbox.stdout.readline().strip()
                 env |= {"WEAVIATE_URL": url, "WEAVIATE_GRPC_URL": sandbox.stdout.readline().split()[0]}
