@@ -1,9 +1,10 @@
 # Alert rules for Prometheus. Adapt the times to your schedule.
+# No rule aggregates over machines or metrics files, so a backup of staging cannot hide that of production.
 groups:
   - name: elysiactl
     rules:
       - alert: WeaviateBackupTooOld
-        expr: time() - max by (collection) (elysiactl_last_success_timestamp_seconds{kind="backup"}) > 26 * 3600
+        expr: time() - elysiactl_last_success_timestamp_seconds{kind="backup"} > 26 * 3600
         for: 10m
         labels:
           severity: critical
@@ -11,6 +12,18 @@ groups:
           summary: "No complete backup of {{ $labels.collection }} for {{ $value | humanizeDuration }}"
           description: "Run `elysiactl jobs ls` on the machine of the backups, and read the output of the last run."
 
+      - alert: WeaviateBackupNeverSucceeded
+        expr: |
+          time() - elysiactl_first_attempt_timestamp_seconds{kind="backup"} > 26 * 3600
+            unless elysiactl_last_success_timestamp_seconds
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No backup of {{ $labels.collection }} has ever been complete"
+          description: "Run `elysiactl jobs ls` on the machine of the backups, and read the output of the last run."
+
+      # With several servers, repeat this rule for each metrics file: {kind="backup", file="production"}.
       - alert: WeaviateBackupNotMonitored
         expr: absent(elysiactl_last_success_timestamp_seconds{kind="backup"})
         for: 1h
@@ -21,7 +34,7 @@ groups:
           description: "Check --metrics-file, and the textfile collector of node_exporter."
 
       - alert: WeaviateObjectsRejected
-        expr: sum by (kind, collection) (elysiactl_rejects_total) > 0
+        expr: elysiactl_rejects_total > 0
         labels:
           severity: warning
         annotations:
@@ -29,7 +42,7 @@ groups:
           description: "The file rejects.jsonl of the job has the objects and the reasons."
 
       - alert: WeaviateRetries
-        expr: sum by (kind, collection) (rate(elysiactl_retries_total[10m])) > 0
+        expr: sum without (reason) (rate(elysiactl_retries_total[10m])) > 0
         for: 15m
         labels:
           severity: warning

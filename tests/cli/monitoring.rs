@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use elysiactl::sandbox::{Rule, Settings, When};
+use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_definition};
 use serde_json::Value;
 use support::program::schema::{check_line, schema};
 use support::program::{Ended, World, start};
@@ -138,6 +138,45 @@ fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboa
             assert!(known.contains(name.as_str()), "{}: {name}", path.display());
         }
     }
+}
+
+#[test]
+fn the_metrics_file_follows_collections_that_are_refused_or_deleted() {
+    let world = World::with(3);
+    let mut definition = sample_definition("Refused");
+    definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    world.store().add_tenant("Refused", "cold", Activity::Cold);
+    let backup = |file: &str, code: i32| {
+        let words = format!("col backup --all -o out --metrics-file {file}.prom");
+        world.run(&words).with(code);
+        let text = std::fs::read_to_string(world.at(&format!("{file}.prom"))).unwrap();
+        samples(&text, false)
+    };
+    let series = |metric: &str, collection: &str| {
+        format!(
+            "elysiactl_{metric}_timestamp_seconds{{file=\"one\",kind=\"backup\",collection=\"{collection}\"}}"
+        )
+    };
+    // As a file without the label `file` has it.
+    let earlier = "# HELP elysiactl_\n\
+        elysiactl_first_attempt_timestamp_seconds{kind=\"backup\",collection=\"Article\"} 7\n";
+    std::fs::write(world.at("one.prom"), earlier).unwrap();
+
+    let found = backup("one", 6);
+    assert_eq!(found[&series("first_attempt", "Article")], 7.0);
+    assert!(found[&series("last_success", "Article")] > 1.7e9);
+    assert!(found[&series("first_attempt", "Refused")] > 1.7e9);
+    assert!(!found.contains_key(&series("last_success", "Refused")));
+    let other = backup("two", 6);
+    assert!(other.keys().all(|series| !found.contains_key(series)));
+
+    world.store().fill("New", 3, 4, 1);
+    world.run("col rm Article Refused --force").with(0);
+    let found = backup("one", 0);
+    let mut names = found.keys();
+    assert!(names.all(|name| !name.contains("Article") && !name.contains("Refused")));
+    assert!(found.contains_key(&series("last_success", "New")));
 }
 
 #[test]

@@ -6,3 +6,4 @@ mod blocks;
 mod commands;
 mod deploy;
 mod pages;
+mod recipes;

@@ -5,7 +5,7 @@ use crate::archive::Format;
 use crate::cli::args::backup::{BackupArgs, Compression, Format as FormatArg};
 use crate::cli::config::Purpose;
 use crate::cli::run::request::Connections;
-use crate::cli::run::several::{Choice, choose};
+use crate::cli::run::several::{Choice, ChosenCollections, choose};
 use crate::cli::run::{Done, Run, pipes};
 use crate::commands::{BlockedUntil, Inactive, Labels};
 use crate::error::Result;
@@ -25,7 +25,11 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         exclude: &args.exclude,
         with_references: args.with_references,
     };
-    let names = choose(&session, &ends.main.connection, choice).await?;
+    let ChosenCollections { names, existing } =
+        choose(&session, &ends.main.connection, choice).await?;
+    if let Some((metrics, existing)) = run.screen.metrics().zip(existing) {
+        metrics.set_existing(existing);
+    }
     let destination = if args.is_piped() {
         run.outgoing(&session).await?
     } else {

@@ -19,7 +19,7 @@ use crate::commands::run::Caller;
 use crate::commands::{Running, Server, Servers, Session};
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
-use crate::event::Plan;
+use crate::event::{Event, Plan, Reporter};
 
 impl From<Access> for Purpose {
     fn from(access: Access) -> Self {
@@ -119,6 +119,9 @@ impl Run {
         request.caller = serde_json::to_value(surroundings).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the command line").with_cause(cause)
         })?;
+        if let Some(Err(error)) = self.screen.metrics().map(|it| it.expect(&request.work)) {
+            self.screen.event(&Event::Warning(&error.to_string()));
+        }
         let screen = self.screen.clone();
         Ok(Runner(Caller {
             session: Session {

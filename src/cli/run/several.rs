@@ -14,12 +14,19 @@ pub(super) struct Choice<'a> {
     pub with_references: bool,
 }
 
+/// The result of a [`Choice`].
+pub(super) struct ChosenCollections {
+    pub names: Vec<CollectionName>,
+    /// All collections of the server, if the choice needed their list.
+    pub existing: Option<Vec<CollectionName>>,
+}
+
 /// The collections that are named or match a pattern, without the excluded ones.
 pub(super) async fn choose(
     session: &Session,
     connection: &Connection,
     choice: Choice<'_>,
-) -> Result<Vec<CollectionName>> {
+) -> Result<ChosenCollections> {
     let is_pattern = |name: &String| name.contains(['*', '?']);
     let needs_list = choice.all || choice.with_references || choice.names.iter().any(is_pattern);
     let definitions = match needs_list {
@@ -47,7 +54,7 @@ pub(super) async fn choose(
         names.extend(matching);
     }
     if choice.all {
-        names.extend(there);
+        names.extend(there.clone());
     }
     if choice.with_references {
         commands::add_referenced(&mut names, &definitions)?;
@@ -64,7 +71,8 @@ pub(super) async fn choose(
         return Err(Error::new(Kind::NotFound, "no collection is selected")
             .with_hint("run `elysiactl col ls` for a list of collections"));
     }
-    Ok(names)
+    let existing = needs_list.then_some(there);
+    Ok(ChosenCollections { names, existing })
 }
 
 /// The server capitalises the first letter of a name.

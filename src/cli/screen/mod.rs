@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{
-    Drawing, Ending, JsonLines, Lines, Listener, Log, Quiet, Slots, Terminal,
+    Drawing, Ending, JsonLines, Lines, Listener, Log, Metrics, Quiet, Slots, Terminal,
 };
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::{clean, print_archive, render_error, render_plan};
@@ -33,6 +33,7 @@ pub struct Screen {
     machine: Option<JsonLines>,
     /// Listeners that print nothing.
     others: Vec<Box<dyn Listener>>,
+    metrics: Option<Metrics>,
     stdout: Out,
     stderr: Out,
     settings: Settings,
@@ -78,6 +79,7 @@ impl Screen {
             log,
             machine,
             others: Vec::new(),
+            metrics: None,
             stdout,
             stderr,
             settings,
@@ -94,6 +96,21 @@ impl Screen {
     /// Adds a listener that prints nothing.
     pub fn attach(&mut self, listener: impl Listener + 'static) {
         self.others.push(Box::new(listener));
+    }
+
+    /// Adds the listener for metrics.
+    pub(crate) fn attach_metrics(&mut self, metrics: Metrics) {
+        self.metrics = Some(metrics);
+    }
+
+    /// The metrics, if the run has any.
+    pub(crate) fn metrics(&self) -> Option<&Metrics> {
+        self.metrics.as_ref()
+    }
+
+    fn silent_listeners(&self) -> impl Iterator<Item = &dyn Listener> {
+        let metrics = self.metrics.iter().map(|it| it as &dyn Listener);
+        metrics.chain(self.others.iter().map(|it| &**it))
     }
 
     /// Records all later events for the reports of the jobs in `state`.
@@ -211,7 +228,7 @@ impl Screen {
     /// archives. Returns the exit code of the process: that of the run, or 1 if a successful run cannot write its
     /// result.
     pub fn end(&self, ending: &Ending<'_>) -> ExitCode {
-        for other in &self.others {
+        for other in self.silent_listeners() {
             // What others do not learn does not change the result of the run.
             if let Err(error) = other.end(ending) {
                 self.event(&Event::Warning(&error.to_string()));
@@ -349,7 +366,7 @@ impl Screen {
         if let Some(machine) = &self.machine {
             machine.event(event);
         }
-        for other in &self.others {
+        for other in self.silent_listeners() {
             other.event(event);
         }
     }

@@ -16,9 +16,11 @@ use crate::archive::Assurance;
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Ending, Listener, Slots};
 use crate::cli::output::Clock;
+use crate::commands::request::{BackupOptions, Work};
 use crate::error::Result;
 use crate::event::{Event, Reporter};
 use crate::job::{LaneId, Verdict};
+use crate::model::CollectionName;
 use crate::sync::Mutex;
 use numbers::{Labels, Numbers};
 use server::Server;
@@ -29,8 +31,25 @@ pub struct Metrics {
     clock: Clock,
     numbers: Arc<Numbers>,
     current: Mutex<Slots<Current>>,
+    collections: Mutex<Collections>,
     file: Option<TextFile>,
     server: Option<Server>,
+}
+
+/// What is known about the collections of the run.
+#[derive(Default)]
+struct Collections {
+    /// How many of them have a job of their own.
+    selected: usize,
+    /// All collections of the server, if the run has listed them.
+    existing: Option<Vec<CollectionName>>,
+}
+
+impl Collections {
+    fn is_deleted(&self, name: &str) -> bool {
+        let existing = self.existing.as_ref();
+        existing.is_some_and(|all| all.iter().all(|found| found.as_str() != name))
+    }
 }
 
 /// The current job.
@@ -54,10 +73,10 @@ impl Metrics {
     /// Starts the server and opens the file, if they are wanted. Fails if the address is in use, or if the file cannot
     /// be written.
     pub fn open(listen: Option<SocketAddr>, file: Option<&Path>, clock: Clock) -> Result<Self> {
-        let numbers = Arc::new(Numbers::new());
         let file = file.map(TextFile::open).transpose()?;
+        let numbers = Arc::new(Numbers::new(file.as_ref().map(TextFile::label)));
         if let Some(file) = &file {
-            numbers.keep_successes(&file.read());
+            numbers.keep_times(&file.read(), |_| false);
         }
         let server = match listen {
             Some(address) => Some(Server::start(address, numbers.clone())?),
@@ -67,6 +86,7 @@ impl Metrics {
             clock,
             numbers,
             current: Mutex::default(),
+            collections: Mutex::default(),
             file,
             server,
         })
@@ -75,6 +95,26 @@ impl Metrics {
     /// The address of the server, with the port that it got.
     pub fn address(&self) -> Option<SocketAddr> {
         self.server.as_ref().map(Server::address)
+    }
+
+    /// From now on the file has no backups of other collections than these: the others were deleted.
+    pub(crate) fn set_existing(&self, names: Vec<CollectionName>) {
+        self.collections.lock().existing = Some(names);
+    }
+
+    /// Records the collections before their jobs start, because one that is refused has no job.
+    pub(crate) fn expect(&self, work: &Work) -> Result<()> {
+        self.collections.lock().selected = work.members().len();
+        let Work::Backup(all) = work else {
+            return Ok(());
+        };
+        let (kind, time) = (work.kind().to_string(), self.clock.time().as_second());
+        for backup in all.iter().filter(|backup| is_whole(backup)) {
+            let labels = numbers::of_kind(&kind, backup.collection.as_str());
+            self.numbers.attempted(&labels, time);
+        }
+        // A run that is killed every night never reaches its end.
+        self.record(&mut Current::default())
     }
 
     /// Records the success of the last job, and writes the file.
@@ -89,9 +129,18 @@ impl Metrics {
             return Ok(());
         };
         // Another run may have written the file in the meantime.
-        self.numbers.keep_successes(&file.read());
+        let collections = self.collections.lock();
+        self.numbers
+            .keep_times(&file.read(), |name| collections.is_deleted(name));
         file.write(&self.numbers.text())
     }
+}
+
+/// False for a backup of a part of its collection, which never counts as a success.
+fn is_whole(backup: &BackupOptions) -> bool {
+    let selects_parts =
+        backup.schema_only || backup.skip_vectors || !backup.subset.properties.is_empty();
+    !selects_parts && backup.tenants.is_empty() && !backup.subset.selects_objects()
 }
 
 impl Reporter for Metrics {
@@ -147,9 +196,10 @@ impl Listener for Metrics {
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         let mut slots = self.current.lock();
         let jobs: usize = slots.all().iter().map(|current| current.jobs).sum();
+        let is_alone = jobs == 1 && self.collections.lock().selected <= 1;
         slots.all().iter_mut().try_for_each(|current| {
-            // With several jobs the exit code may be that of another one.
-            if ending.code != ExitCode::DONE && jobs == 1 {
+            // With several collections the exit code may be that of another one.
+            if ending.code != ExitCode::DONE && is_alone {
                 current.success = None;
             }
             self.record(current)
@@ -210,7 +260,7 @@ mod tests {
         start(&first, Some(100), 0);
         finish(&first, 0, 100);
         ended(&first, 0);
-        let labels = "{kind=\"backup\",collection=\"Article\"}";
+        let labels = "{file=\"elysiactl\",kind=\"backup\",collection=\"Article\"}";
         let success = format!("{SUCCESS}{labels} 1769941800");
         assert_eq!(lines(&read(), SUCCESS).join("\n"), success);
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();

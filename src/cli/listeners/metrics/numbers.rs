@@ -20,6 +20,8 @@ pub(super) type Labels = Vec<(&'static str, String)>;
 const SUCCESS: &str = "elysiactl_last_success_timestamp_seconds";
 /// The time of the last success whose read of replicas was not proven, which is read back, too.
 const UNPROVEN: &str = "elysiactl_last_unproven_timestamp_seconds";
+/// The time when a collection was first selected, which is read back, too.
+const FIRST_ATTEMPT: &str = "elysiactl_first_attempt_timestamp_seconds";
 
 /// The upper limits of the buckets, in seconds.
 const BATCH_SECONDS: [f64; 12] = [
@@ -38,6 +40,7 @@ pub(super) struct Numbers {
     commit_seconds: Family<Labels, Histogram>,
     successes: Family<Labels, Gauge>,
     unproven: Family<Labels, Gauge>,
+    first_attempts: Family<Labels, Gauge>,
     memory: Gauge,
     peak_memory: Gauge,
 }
@@ -51,6 +54,14 @@ pub(super) fn of_job(job: &JobId, kind: JobKind, subject: &str) -> Labels {
     ]
 }
 
+/// The labels of a metric that outlives its jobs.
+pub(super) fn of_kind(kind: &str, collection: &str) -> Labels {
+    vec![
+        ("kind", kind.to_owned()),
+        ("collection", collection.to_owned()),
+    ]
+}
+
 /// The labels without the id of the job, for metrics that outlive it.
 fn of_collection(labels: &Labels) -> Labels {
     let lasting = labels.iter().filter(|(name, _)| *name != "job");
@@ -58,9 +69,11 @@ fn of_collection(labels: &Labels) -> Labels {
 }
 
 impl Numbers {
-    pub fn new() -> Self {
+    /// `file` becomes a label of every series, because node_exporter refuses the same series in two files.
+    pub fn new(file: Option<String>) -> Self {
+        let label = file.map(|name| ("file".into(), name.into()));
         let numbers = Numbers {
-            registry: Registry::default(),
+            registry: Registry::with_labels(label.into_iter()),
             objects: Family::default(),
             rejects: Family::default(),
             bytes: Family::default(),
@@ -69,6 +82,7 @@ impl Numbers {
             commit_seconds: Family::new_with_constructor(|| Histogram::new(COMMIT_SECONDS)),
             successes: Family::default(),
             unproven: Family::default(),
+            first_attempts: Family::default(),
             memory: Gauge::default(),
             peak_memory: Gauge::default(),
         };
@@ -117,6 +131,11 @@ impl Numbers {
             UNPROVEN,
             "When the last complete job ended that did not prove that it read all replicas, in Unix time",
             self.unproven.clone(),
+        );
+        registry.register(
+            FIRST_ATTEMPT,
+            "When a backup first selected a collection, in Unix time",
+            self.first_attempts.clone(),
         );
         registry.register(
             "elysiactl_memory_bytes",
@@ -176,13 +195,29 @@ impl Numbers {
         gauge.set(time.max(gauge.get()));
     }
 
-    /// Takes over the successes in the text of an earlier run.
-    pub fn keep_successes(&self, text: &str) {
-        for (labels, time) in text.lines().filter_map(|line| time_in(line, SUCCESS)) {
-            self.succeeded(&labels, time);
+    /// Records an attempt, unless an earlier one is known.
+    pub fn attempted(&self, labels: &Labels, time: i64) {
+        let gauge = self.first_attempts.get_or_create(labels);
+        if gauge.get() == 0 || time < gauge.get() {
+            gauge.set(time);
         }
-        for (labels, time) in text.lines().filter_map(|line| time_in(line, UNPROVEN)) {
-            self.was_unproven(&labels, time);
+    }
+
+    /// Takes over the times in the text of an earlier run, except those of backups of deleted collections.
+    pub fn keep_times(&self, text: &str, is_deleted: impl Fn(&str) -> bool) {
+        for line in text.lines().filter_map(Sample::parse) {
+            let labels = of_kind(line.kind, line.collection);
+            if line.kind == JobKind::Backup.to_string() && is_deleted(line.collection) {
+                self.successes.remove(&labels);
+                self.unproven.remove(&labels);
+                self.first_attempts.remove(&labels);
+            } else if line.metric == SUCCESS {
+                self.succeeded(&labels, line.value);
+            } else if line.metric == UNPROVEN {
+                self.was_unproven(&labels, line.value);
+            } else if line.metric == FIRST_ATTEMPT {
+                self.attempted(&labels, line.value);
+            }
         }
     }
 
@@ -211,14 +246,26 @@ impl Numbers {
     }
 }
 
-/// The labels and the time in a line of this metric.
-fn time_in(line: &str, metric: &str) -> Option<(Labels, i64)> {
-    let rest = line.strip_prefix(metric)?.strip_prefix("{kind=\"")?;
-    let (rest, time) = rest.rsplit_once("\"} ")?;
-    let (kind, collection) = rest.split_once("\",collection=\"")?;
-    let labels = vec![
-        ("kind", kind.to_owned()),
-        ("collection", collection.to_owned()),
-    ];
-    Some((labels, time.parse().ok()?))
+/// A line of a file about one collection.
+struct Sample<'a> {
+    metric: &'a str,
+    kind: &'a str,
+    collection: &'a str,
+    value: i64,
+}
+
+impl<'a> Sample<'a> {
+    /// The label `file` may be missing.
+    fn parse(line: &'a str) -> Option<Self> {
+        let (metric, rest) = line.split_once('{')?;
+        let (labels, value) = rest.rsplit_once("\"} ")?;
+        let (labels, collection) = labels.rsplit_once("\",collection=\"")?;
+        let (_, kind) = labels.rsplit_once("kind=\"")?;
+        Some(Sample {
+            metric,
+            kind,
+            collection,
+            value: value.parse().ok()?,
+        })
+    }
 }

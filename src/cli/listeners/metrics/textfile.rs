@@ -48,6 +48,12 @@ impl TextFile {
         })
     }
 
+    /// The name without its ending, and without the characters that a label cannot hold as they are.
+    pub fn label(&self) -> String {
+        let name = self.path.file_stem().unwrap_or_default().to_string_lossy();
+        name.replace(['"', '\\', '\n'], "_")
+    }
+
     /// The text of the last run. Without a readable file there is none.
     pub fn read(&self) -> String {
         fs::read_to_string(&self.path).unwrap_or_default()

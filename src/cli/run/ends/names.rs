@@ -96,7 +96,7 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
         exclude: &args.exclude,
         with_references: args.with_references,
     };
-    let mut sources = choose(session, source, choice).await?;
+    let mut sources = choose(session, source, choice).await?.names;
     sources.sort();
     let mut renames = BTreeMap::new();
     for typed in &args.names {

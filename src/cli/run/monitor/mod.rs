@@ -136,7 +136,7 @@ fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) -> Result<()> {
     if let Some(address) = metrics.address() {
         screen.event(&Event::Note(&format!("metrics: http://{address}/metrics")));
     }
-    screen.attach(metrics);
+    screen.attach_metrics(metrics);
     Ok(())
 }
 

@@ -1,0 +1,255 @@
+//! Runs the nightly recipes of README, cron, systemd, Kubernetes and Slurm through nights with failures.
+//!
+//! Each command line and each rule for restarts is read from the file that users get. The test plays the scheduler.
+
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use elysiactl::sandbox::{Activity, Fault, Rule, When, sample_definition};
+use rustix::process::{Pid, Signal, kill_process_group};
+use support::program::{Moment, Running, World, start};
+
+use crate::pages;
+
+const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article");
+const SLURM: &str = "deploy/slurm/backup.sbatch";
+
+/// A command line, and what its scheduler does after a failure.
+struct Recipe {
+    line: String,
+    /// The exit codes after which the scheduler starts the command again.
+    restarts_after: Vec<i32>,
+    most_starts: usize,
+}
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(pages::root().join(path)).unwrap()
+}
+
+/// The rest of the first line that starts with `start`.
+#[track_caller]
+fn after<'a>(text: &'a str, start: &str) -> &'a str {
+    let mut lines = text.lines();
+    let found = lines.find_map(|line| line.trim_start().strip_prefix(start));
+    found.unwrap_or_else(|| panic!("no line starts with `{start}`"))
+}
+
+fn once(line: &str) -> Recipe {
+    Recipe {
+        line: line.to_owned(),
+        restarts_after: Vec::new(),
+        most_starts: 1,
+    }
+}
+
+/// A server with an ordinary collection and one with an inactive tenant, and `elysiactl` and `scontrol` in `bin`.
+fn world() -> World {
+    let world = World::with(230);
+    let mut definition = sample_definition("Tenanted");
+    definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
+    let store = world.store();
+    store.create(&definition).unwrap();
+    store.add_tenant("Tenanted", "cold", Activity::Hot);
+    store.fill("Tenanted", 10, 4, 1);
+    store.set_activity("Tenanted", "cold", Activity::Cold);
+    let bin = world.path().join("bin");
+    std::fs::create_dir(&bin).unwrap();
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_elysiactl"), bin.join("elysiactl")).unwrap();
+    std::fs::write(bin.join("scontrol"), "#!/bin/sh\necho \"$@\" >> requeued\n").unwrap();
+    std::fs::set_permissions(bin.join("scontrol"), PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::write(world.at("collections"), "Article\nTenanted\n").unwrap();
+    world
+}
+
+/// The line in a shell. A job gives up at its first failed request.
+fn shell(world: &World, line: &str) -> Command {
+    let program = world.command("");
+    let variables = program.get_envs();
+    let mut shell = Command::new("bash");
+    shell
+        .args(["-c", line])
+        .current_dir(world.path())
+        .env_clear()
+        .envs(variables.filter_map(|(name, value)| Some((name, value?))))
+        .env("PATH", format!("{}:/usr/bin:/bin", world.at("bin")))
+        .env("ELYSIACTL_RETRY_FOR", "1ms")
+        .env("ELYSIACTL_BATCH_SIZE", "40")
+        .stdin(std::process::Stdio::null())
+        .stdout(std::process::Stdio::piped())
+        .stderr(std::process::Stdio::piped());
+    shell
+}
+
+impl Recipe {
+    /// The exit codes of all starts of one night.
+    fn night(&self, world: &World) -> Vec<i32> {
+        let mut codes = Vec::new();
+        while codes.len() < self.most_starts
+            && codes
+                .last()
+                .is_none_or(|code| self.restarts_after.contains(code))
+        {
+            codes.push(start(shell(world, &self.line)).wait().code.unwrap());
+        }
+        codes
+    }
+
+    fn survives_nights_with_failures(&self) {
+        let world = world();
+        let faults = world.sandbox.faults();
+        let archives = |collection: &str| {
+            let listed = world.run(&format!("backups ls {collection} --json"));
+            let mut lines = listed.with(0).json();
+            lines.retain(|line| line["status"] == "verified" && line["format"] == "jsonl");
+            lines.len()
+        };
+        let both = || [archives("Article"), archives("Tenanted")];
+        let failed = vec![5; self.most_starts];
+
+        assert_eq!(self.night(&world), [0]);
+        assert_eq!(both(), [1, 1]);
+
+        // The server is down all night.
+        faults.add(Rule::any(When::Nth(1..=u64::MAX), Fault::ResetBefore));
+        assert_eq!(self.night(&world), failed);
+        faults.clear();
+        assert_eq!(both(), [1, 1]);
+
+        // One collection fails all night. The other one gets one archive, however often the command starts.
+        let always = When::Nth(1..=u64::MAX);
+        faults.add(Rule::new(PAGES.0, PAGES.1, always, support::unavailable()));
+        assert_eq!(self.night(&world), failed);
+        faults.clear();
+        assert_eq!(both(), [1, 2]);
+        assert_eq!(self.night(&world), [0]);
+        assert_eq!(archives("Article"), 2);
+
+        // The machine crashes.
+        let command = shell(&world, &format!("exec {}", self.line));
+        let killed = world.kill_command(command, 4, PAGES, Moment::After);
+        assert_eq!((killed.signal, archives("Article")), (Some(9), 2));
+        assert_eq!(self.night(&world), [0]);
+        assert_eq!(archives("Article"), 3);
+
+        // An offloaded tenant cannot be read. Another start would not help.
+        world
+            .store()
+            .add_tenant("Tenanted", "far", Activity::Frozen);
+        assert_eq!(self.night(&world), [3]);
+
+        assert_eq!(world.store().tenants("Tenanted")["cold"], Activity::Cold);
+        let restore = "col restore --from backups --latest --name-suffix Copy";
+        world.run(restore).with(0);
+        world.assert_equal("Article", "ArticleCopy");
+        assert_eq!(world.store().count("TenantedCopy"), 10);
+    }
+}
+
+#[test]
+fn the_line_in_the_readme() {
+    let start = "elysiactl col backup --all";
+    let line = format!("{start}{}", after(&read("README.md"), start));
+    once(&line).survives_nights_with_failures();
+}
+
+#[test]
+fn the_crontab() {
+    once(after(&read("docs/howto/nightly.md"), "30 2 * * * ")).survives_nights_with_failures();
+}
+
+#[test]
+fn the_systemd_unit() {
+    let unit = read("deploy/systemd/elysiactl-backup.service");
+    let number = |start: &str, unit_of_time: &str| -> usize {
+        let value = after(&unit, start).strip_suffix(unit_of_time);
+        value.unwrap().parse().unwrap()
+    };
+    let most_starts = number("StartLimitBurst=", "");
+    let run_minutes = number("TimeoutStartSec=", "h") * 60 + number("RestartSec=", "min");
+    // Otherwise systemd forgets the first starts, and the limit is never reached.
+    let interval_hours = number("StartLimitIntervalSec=", "h");
+    assert!(most_starts * run_minutes < interval_hours * 60 && interval_hours < 24);
+    assert!(!unit.contains("=%d"), "this needs systemd 251");
+    let last = after(&unit, "RestartPreventExitStatus=").split(' ');
+    let last: Vec<i32> = last.map(|code| code.parse().unwrap()).collect();
+    Recipe {
+        line: after(&unit, "ExecStart=/usr/bin/").to_owned(),
+        restarts_after: (1..=255).filter(|code| !last.contains(code)).collect(),
+        most_starts,
+    }
+    .survives_nights_with_failures();
+}
+
+#[test]
+fn the_kubernetes_cronjob() {
+    let job = read("deploy/kubernetes/base/cronjob.yaml");
+    let number = |start: &str| -> usize { after(&job, start).parse().unwrap() };
+    assert!(number("startingDeadlineSeconds: ") + number("activeDeadlineSeconds: ") < 24 * 3600);
+    let words: Vec<String> = serde_json::from_str(after(&job, "args: ")).unwrap();
+    Recipe {
+        line: format!("elysiactl {}", words.join(" ")),
+        restarts_after: serde_json::from_str(after(&job, "values: ")).unwrap(),
+        most_starts: number("backoffLimit: ") + 1,
+    }
+    .survives_nights_with_failures();
+}
+
+/// Starts a task of the array, in a process group of its own.
+fn slurm_task(world: &World, task: usize, restarts: usize) -> Running {
+    let mut command = shell(world, &read(SLURM));
+    command
+        .process_group(0)
+        .env("SLURM_SUBMIT_DIR", world.path())
+        .env("SLURM_ARRAY_JOB_ID", "77")
+        .env("SLURM_ARRAY_TASK_ID", task.to_string())
+        .env("SLURM_RESTART_COUNT", restarts.to_string())
+        .env("ELYSIACTL_GRACE", "50ms");
+    start(command)
+}
+
+/// True if the script has requeued its task since the last call.
+fn was_requeued(world: &World) -> bool {
+    let said = std::fs::read_to_string(world.at("requeued"));
+    said.is_ok_and(|said| {
+        assert_eq!(said, "requeue 77_1\n");
+        std::fs::remove_file(world.at("requeued")).is_ok()
+    })
+}
+
+#[test]
+fn the_slurm_task_is_requeued_three_times_at_most_and_never_after_scancel() {
+    let world = world();
+    let faults = world.sandbox.faults();
+    slurm_task(&world, 2, 0).wait().with(0);
+    assert!(!was_requeued(&world));
+
+    faults.add(Rule::any(When::Nth(1..=u64::MAX), Fault::ResetBefore));
+    for restarts in 0..=3 {
+        slurm_task(&world, 1, restarts).wait().with(5);
+        assert_eq!(was_requeued(&world), restarts < 3);
+    }
+    faults.clear();
+
+    assert_eq!(after(&read(SLURM), "#SBATCH --signal="), "B:USR1@60");
+    for is_cancelled in [false, true] {
+        let always = When::Nth(1..=u64::MAX);
+        faults.add(Rule::new(PAGES.0, PAGES.1, always, Fault::Stall(None)));
+        let (arrived, arrival) = std::sync::mpsc::channel();
+        world.at_request(1, PAGES, move || arrived.send(()).unwrap());
+        let task = slurm_task(&world, 1, 0);
+        let minute = std::time::Duration::from_secs(60);
+        arrival.recv_timeout(minute).unwrap();
+        if is_cancelled {
+            kill_process_group(Pid::from_raw(task.pid()).unwrap(), Signal::TERM).unwrap();
+        } else {
+            task.signal(Signal::USR1);
+        }
+        task.wait().with(4);
+        assert_eq!(was_requeued(&world), !is_cancelled);
+        faults.clear();
+    }
+
+    slurm_task(&world, 1, 1).wait().with(0);
+    world.run("backups check Article Tenanted").with(0);
+}
