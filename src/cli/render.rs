@@ -170,6 +170,18 @@ pub fn render_summary(
     took: Duration,
     paint: Paint,
 ) -> String {
+    render_result(&kind.to_string(), subject, kept, summary, took, paint)
+}
+
+/// Like [`render_summary`], with any word for the kind of the job.
+pub(crate) fn render_result(
+    kind: &str,
+    subject: &str,
+    kept: &Tally,
+    summary: &Summary,
+    took: Duration,
+    paint: Paint,
+) -> String {
     let word = match summary.verdict {
         Verdict::Complete => paint.good("done:"),
         Verdict::Incomplete => paint.doubtful("incomplete:"),

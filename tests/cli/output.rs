@@ -242,3 +242,28 @@ fn a_log_file_is_appended_to_and_has_the_events_of_every_run() {
         serde_json::from_str::<Value>(line).unwrap();
     }
 }
+
+#[test]
+fn messages_name_what_happens_and_say_it_once() {
+    let world = World::with(5);
+    let id = world.store().dump("Article")[3].id.to_string();
+    let selected = world.run(&format!("col backup Article --ids {id}")).with(0);
+    assert!(!selected.stderr.contains("earlier run"), "{selected:#?}");
+
+    let archive = world.run("col backup Article").with(0).path();
+    let text = std::fs::read(world.path().join(archive)).unwrap();
+    let mut document: serde_json::Value = serde_json::from_slice(&text).unwrap();
+    document["objects"][3]["vector"] = serde_json::json!([1, 2]);
+    let file = serde_json::json!({"schema": document["schema"], "objects": document["objects"]});
+    std::fs::write(world.at("odd.json"), file.to_string()).unwrap();
+    let said = world.run("col restore odd.json --name Copy").with(3).stderr;
+    assert_eq!(said.matches("has 2 dimensions").count(), 1, "{said}");
+    assert_eq!(said.matches("rejects.jsonl").count(), 1, "{said}");
+    assert!(said.contains("check the archive of `Article`\n"), "{said}");
+
+    let said = world.run("col rm Copy --force").with(0).stderr;
+    assert!(
+        said.contains("done: deletion of `Copy`") && !said.contains("clear"),
+        "{said}"
+    );
+}

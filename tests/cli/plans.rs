@@ -120,7 +120,7 @@ fn the_dry_run_of_a_clear_prints_the_plan_with_the_method_and_changes_nothing() 
          tenants             none\n  \
          protocol            REST\n  \
          method              recreate\n  \
-         reason              identical result, and about 100 times faster than deleting by id\n  \
+         reason              identical result, and far faster than deleting by id\n  \
          downtime            about 0.2 s, while the collection is re-created\n  \
          size estimate       about 710 kB, from a sample of 100 objects\n  \
          requests            about 12\n"
@@ -205,4 +205,38 @@ fn a_dry_run_with_json_is_a_plan_and_a_summary() {
         assert_eq!(types, ["plan", "summary"], "{ended:#?}");
     }
     assert_eq!(world.writes(), [""; 0]);
+}
+
+#[test]
+fn plans_name_aliases_and_the_backup_before_a_clear() {
+    let world = World::with(3);
+    let alias = "col copy Article Next --switch-alias Current";
+    world.run(alias).with(0);
+    let archive = world.run("col backup Next").with(0).path();
+    let restore = format!("col restore {} --name Other", archive.display());
+    for (words, row, value) in [
+        (
+            "col backup Next",
+            "aliases",
+            "Current: named in the archive",
+        ),
+        (
+            "col copy Next Other",
+            "aliases",
+            "Current: stay with the source",
+        ),
+        (&restore, "aliases", "Current: not created"),
+        (
+            "col rm Next",
+            "aliases",
+            "Current: will lead to no collection",
+        ),
+        ("col clear Next --backup-to safe", "backup to", "safe"),
+    ] {
+        let shown = world.run(&format!("{words} --dry-run")).with(0).stdout;
+        let mut rows = shown
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix(row));
+        assert!(rows.any(|rest| rest.trim().starts_with(value)), "{shown}");
+    }
 }

@@ -21,10 +21,10 @@ pub use log::{Log, LogFormat};
 pub use metrics::Metrics;
 pub use progress_file::ProgressFile;
 pub use quiet::Quiet;
-pub use run_state::{RunState, Speed};
+pub use run_state::{RunState, SHOWN_REJECTS, Speed};
 pub use slots::Slots;
 pub use terminal::{Drawing, Terminal};
-pub use words::{Detail, SHOWN_REJECTS, load_of, progress_of};
+pub use words::{Detail, load_of, progress_of};
 
 use crate::cli::exit::ExitCode;
 use crate::error::{Error, Result};

@@ -6,6 +6,9 @@ use std::time::Duration;
 use crate::event::{Event, Load};
 use crate::job::{JobId, JobKind, Summary, Tally};
 
+/// The maximum number of rejected objects that are printed; `rejects.jsonl` has all.
+pub const SHOWN_REJECTS: u64 = 10;
+
 /// The time that the speed is averaged over: long enough to be stable, short enough to follow a server that gets
 /// slower.
 const WINDOW: Duration = Duration::from_secs(30);
@@ -83,6 +86,10 @@ pub struct RunState {
     pub load: Option<Load>,
     /// The result of the job.
     pub summary: Option<Summary>,
+    /// True if the last plan of a clear deletes the collection itself.
+    deletes_collection: bool,
+    /// The rejected objects that were printed, in the words of the summary.
+    shown_rejects: Vec<String>,
     began: Duration,
     speed: Speed,
 }
@@ -107,10 +114,16 @@ impl RunState {
                     kept: *kept,
                     tally: *kept,
                     is_resumed: *is_resumed,
+                    deletes_collection: self.deletes_collection,
                     began: now,
                     ..RunState::default()
                 };
                 self.speed.record(now, self.done());
+            }
+            Event::Planned(plan) => {
+                if let Some(deletes) = plan.members.get("deletes_collection") {
+                    self.deletes_collection = *deletes == true;
+                }
             }
             Event::Stage { doing } => self.doing = Some((*doing).to_owned()),
             Event::Committed { tally, .. } => self.commit(*tally, now),
@@ -120,7 +133,13 @@ impl RunState {
                 self.total = *total;
                 self.speed.record(now, self.done());
             }
-            Event::Reject { .. } => self.rejects += 1,
+            Event::Reject { key, reason } => {
+                self.rejects += 1;
+                if self.rejects <= SHOWN_REJECTS {
+                    let id = key.split_once('/').map_or(*key, |(id, _)| id);
+                    self.shown_rejects.push(format!("object {id}: {reason}"));
+                }
+            }
             Event::Retry { error, .. } => {
                 self.retries += 1;
                 self.last_error = Some(error.message().to_owned());
@@ -183,9 +202,31 @@ impl RunState {
     pub fn heading(&self) -> String {
         match (&self.doing, self.kind) {
             (Some(doing), _) => crate::cli::render::clean(doing),
-            (None, Some(kind)) => format!("{kind} of `{}`", self.subject),
+            (None, Some(kind)) => format!("{} of `{}`", self.noun(kind), self.subject),
             (None, None) => String::new(),
         }
+    }
+
+    /// What people call the job. To delete a collection is a job of the kind `clear`.
+    pub(super) fn noun(&self, kind: JobKind) -> String {
+        if kind == JobKind::Clear && self.deletes_collection {
+            "deletion".to_owned()
+        } else {
+            kind.to_string()
+        }
+    }
+
+    /// The summary without the rejected objects that were printed already. Their hints stay.
+    pub(super) fn summary_to_print(&self) -> Option<Summary> {
+        let mut summary = self.summary.clone()?;
+        for note in &mut summary.notes {
+            let mut shown = self.shown_rejects.iter();
+            if let Some(hint) = shown.find_map(|said| note.strip_prefix(said)) {
+                *note = hint.trim().trim_matches(['(', ')']).to_owned();
+            }
+        }
+        summary.notes.retain(|note| !note.is_empty());
+        Some(summary)
     }
 }
 

@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use crate::cli::listeners::{Ending, RunState};
+use crate::cli::listeners::{Ending, RunState, SHOWN_REJECTS};
 use crate::cli::numbers;
 use crate::cli::output::Paint;
-use crate::cli::render::{clean, render_error, render_plan, render_summary, render_table};
+use crate::cli::render::{clean, render_error, render_plan, render_result, render_table};
 use crate::count::{counted, counted_of, grouped};
 use crate::event::Event;
-
-/// The maximum number of rejected objects that are printed; `rejects.jsonl` has all.
-pub const SHOWN_REJECTS: u64 = 10;
 
 /// The amount of output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,10 +104,10 @@ impl Detail {
 
     fn finished(self, run: &RunState, now: Duration) -> Vec<String> {
         let mut lines: Vec<String> = more_rejects(run).into_iter().collect();
-        if let (Some(kind), Some(summary)) = (run.kind, &run.summary) {
+        if let (Some(kind), Some(summary)) = (run.kind, &run.summary_to_print()) {
             let took = run.took(now);
-            lines.push(render_summary(
-                kind,
+            lines.push(render_result(
+                &run.noun(kind),
                 &run.subject,
                 &run.kept,
                 summary,

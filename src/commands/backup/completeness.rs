@@ -90,7 +90,7 @@ impl Backup<'_> {
                     "compare ids, because the counts do not prove that the replica was complete"
                 }
                 true => "compare ids, because the collection changed while it was read",
-                false => "compare ids, because an earlier run read some of the objects",
+                false => "compare ids, to check that every selected object is in the archive",
             },
         });
         let archive = self.unfinished_archive(facts)?.sealed()?;

@@ -212,6 +212,8 @@ impl Operation for BackupOperation<'_> {
         let mut plan = plan(request, client, found, (seen, selected));
         blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
             .await?;
+        let (name, fate) = (&request.collection, "named in the archive");
+        super::source::describe_aliases(session, client, name, fate, &mut plan).await?;
         let sampled = (selected, selection.of_each_object());
         describe_size(session, request, (client, seen), sampled, &mut plan).await;
         session.show_plan(&plan);

@@ -56,7 +56,7 @@ fn method_of(request: &ClearOptions, inactive: &[String]) -> Result<(ClearMethod
         }
         ClearMethod::Auto => Ok((
             ClearMethod::Recreate,
-            "identical result, and about 100 times faster than deleting by id",
+            "identical result, and far faster than deleting by id",
         )),
         method => Ok((method, "requested with --method")),
     }

@@ -11,7 +11,6 @@ use crate::commands::clear::selected::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::driver::Earlier;
 use crate::commands::identity::{Marks, Same, first_witnesses};
-use crate::commands::lookup;
 use crate::commands::lookup::Found;
 use crate::commands::obligations::definition;
 use crate::commands::obligations::definition::Kept;
@@ -19,6 +18,7 @@ use crate::commands::permissions::{self, Step};
 use crate::commands::session::Session;
 use crate::commands::session::estimate;
 use crate::commands::session::estimate::Cost;
+use crate::commands::{lookup, source};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -165,6 +165,10 @@ pub(in crate::commands) async fn plan_clear(
         objects,
     );
     lookup::describe_referring(session, &client, name, &mut plan).await?;
+    if request.delete_schema && found.is_there {
+        let fate = "will lead to no collection";
+        source::describe_aliases(session, &client, name, fate, &mut plan).await?;
+    }
     if session.is_dry_run {
         let what = (&client, &found, method);
         describe_size(session, request, what, &tenants, count, &mut plan).await?;
@@ -244,6 +248,10 @@ fn describe(
         tenants.len(),
     )
     .field("protocol", read_plan);
+    plan.member("deletes_collection", request.delete_schema);
+    if let Some(folder) = &request.backup_to {
+        plan.field("backup to", folder.display());
+    }
     if request.block_writes {
         plan.words("writes refused", "until the collection is deleted");
     }

@@ -217,10 +217,6 @@ fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verd
     if rejected == 0 {
         return Verdict::Complete;
     }
-    notes.push(format!(
-        "rejected: {}; rejects.jsonl has the reasons",
-        counted(rejected, "object")
-    ));
     notes.extend(rejects::grouped(rejects).iter().map(SameReason::sentence));
     Verdict::Incomplete
 }

@@ -57,6 +57,18 @@ pub(super) fn plan_with(looked: &Looked, conflicts: &str, selected: Option<u64>)
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
+    let aliases = archive.aliases();
+    if !aliases.is_empty() && request.retry.is_none() {
+        let fate = match request.name {
+            None => "created, unless another collection has them",
+            Some(_) => "not created, because the collection gets a new name",
+        };
+        plan.typed(
+            "aliases",
+            format!("{}: {fate}", aliases.join(", ")),
+            aliases,
+        );
+    }
     plan.field("conflicts", conflicts);
     plan.field("protocol", lookup::protocol(&looked.client));
     plan

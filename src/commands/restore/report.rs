@@ -73,10 +73,6 @@ impl Member<'_> {
         let stored = accepted.saturating_sub(taken.repeated);
         let mut verdict = Verdict::Complete;
         if rejected > 0 {
-            notes.push(format!(
-                "rejected: {}; rejects.jsonl has the reasons",
-                counted(rejected, "object")
-            ));
             notes.extend(self.reasons()?);
             verdict = Verdict::Incomplete;
         }

@@ -12,6 +12,7 @@ use crate::commands::session::Session;
 use crate::commands::source::Reads;
 use crate::commands::source::choice::{Choice, choose};
 use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
 use crate::journal::{Note, State};
 use crate::model::{CollectionName, Tenant};
 use crate::pipe::Selection;
@@ -216,6 +217,30 @@ impl Seen {
             _ => Ok(()),
         }
     }
+}
+
+/// Adds the aliases of a collection to a plan, if it has any. `fate` says what happens to them.
+pub(in crate::commands) async fn describe_aliases(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    fate: &str,
+    plan: &mut Plan,
+) -> Result<()> {
+    let policy = session.context().policy;
+    let (aliases, unlisted) = policy
+        .run("list aliases", || list_aliases(client, name))
+        .await?;
+    if let Some(why) = unlisted {
+        plan.words("aliases", format!("unknown: {why}"));
+    } else if !aliases.is_empty() {
+        plan.typed(
+            "aliases",
+            format!("{}: {fate}", aliases.join(", ")),
+            aliases,
+        );
+    }
+    Ok(())
 }
 
 /// The aliases of the collection, and the reason if some may be missing. Called again by its caller after an error.

@@ -64,11 +64,9 @@ impl Target<'_> {
 
     /// Makes sure that the collection exists and is the job's own, or the one to merge into. Safe to repeat.
     pub async fn make(&self) -> Result<Made> {
+        let verb = if self.rules.merge { "check" } else { "create" };
         self.session.reporter.event(&Event::Stage {
-            doing: match self.rules.merge {
-                true => "check the collection",
-                false => "create the collection",
-            },
+            doing: &format!("{verb} collection `{}`", self.name),
         });
         let made = match self.client.collection(&self.name).await? {
             Collection::Found(definition) => self.accept(definition).await?,

@@ -10,6 +10,7 @@ use crate::commands::copy::plan::questions::check_cost;
 use crate::commands::obligations::definition::active;
 use crate::commands::session::estimate::{Cost, JSON, SAMPLED_TENANTS};
 use crate::commands::session::{Session, estimate};
+use crate::commands::source::describe_aliases;
 use crate::commands::target::{ConflictCounts, refuse_conflicts};
 use crate::error::Result;
 use crate::job::ConflictPolicy;
@@ -34,6 +35,12 @@ pub(in crate::commands::copy) async fn dry_run(
     };
     let mut plan = plan_with(looked, &conflicts, selected);
     let (ends, seen) = (&looked.ends, &looked.seen);
+    let fate = if request.name == request.collection {
+        "created for the copy"
+    } else {
+        "stay with the source"
+    };
+    describe_aliases(session, &ends.source, &request.collection, fate, &mut plan).await?;
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
     let some = active.take(SAMPLED_TENANTS).cloned().collect();
     let (client, name) = (ends.source.clone(), request.collection.clone());

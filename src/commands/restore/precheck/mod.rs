@@ -73,7 +73,10 @@ impl Precheck<'_> {
         let read = async || {
             if !self.session.is_dry_run {
                 self.session.reporter.event(&Event::Stage {
-                    doing: "check the archive",
+                    doing: &format!(
+                        "check the archive of `{}`",
+                        self.archive.header().collection
+                    ),
                 });
             }
             let measure = Measure {

@@ -20,6 +20,9 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
 
+/// Up to this number of objects with wrong vector dimensions, a real run gives no warning in advance.
+const FEW_MISFITS: u64 = 10;
+
 impl Precheck<'_> {
     /// Selects what is restored and lists what is left out. Refuses objects that the collection would change or lose.
     pub(in crate::commands::restore) async fn inspect(&self) -> Result<Taken> {
@@ -123,7 +126,10 @@ impl Precheck<'_> {
                 "restore into a new collection with --name <NEW>, or leave out the vectors with --skip-vectors",
             ));
         }
-        words.iter().for_each(|odd| self.session.warn(odd));
+        // A real run prints each of a few objects when it rejects them.
+        if self.session.is_dry_run || count > FEW_MISFITS {
+            words.iter().for_each(|odd| self.session.warn(odd));
+        }
         Ok(())
     }
 
