@@ -54,6 +54,9 @@ fn method_of(request: &ClearOptions, inactive: &[String]) -> Result<(ClearMethod
         ClearMethod::Auto if leaves_some && !request.delete_schema => {
             Ok((ClearMethod::ById, "inactive tenants are kept"))
         }
+        ClearMethod::Auto if request.delete_schema => {
+            Ok((ClearMethod::Recreate, "the definition is deleted, too"))
+        }
         ClearMethod::Auto => Ok((
             ClearMethod::Recreate,
             "identical result, and far faster than deleting by id",
