@@ -404,8 +404,9 @@ fn a_removal_lists_the_choices_for_an_unfinished_clear() {
     let clear = "col clear Article --force";
     world.run_killed(clear, 1, ("DELETE", "/v1/schema/Article"), Moment::Before);
     let ended = world.run("col rm Article --force").with(8);
-    let hint = "hint: find the unfinished job with `elysiactl jobs ls`, then run `elysiactl jobs resume` or \
-                `elysiactl jobs cancel`\n";
-    assert!(ended.stderr.ends_with(hint), "{ended:#?}");
+    let hint = "hint: find the unfinished job with `elysiactl jobs ls --state-dir STATE`, then run \
+                `elysiactl jobs resume ID --state-dir STATE` or `elysiactl jobs cancel ID --state-dir STATE`\n";
+    let said = support::program::words::named(&world, &ended.stderr);
+    assert!(said.ends_with(hint), "{ended:#?}");
     assert_eq!(world.store().count("Article"), 30);
 }

@@ -58,7 +58,7 @@ const ROWS: [Row; 19] = [
         says: "stopping: waiting for running requests; a second signal exits at once\n\
                error: interrupted\n  \
                kept: 0 of 230 objects in the unfinished archive\n  \
-               hint: to continue, run `elysiactl jobs resume JOB`\n",
+               hint: to continue, run `elysiactl jobs resume JOB --state-dir STATE`\n",
     },
     Row {
         code: 5,
@@ -78,7 +78,7 @@ const ROWS: [Row; 19] = [
         reach: server_gone,
         says: "error: lost the connection to URL after * at* in *: connection reset by peer\n  \
                kept: 0 of 230 objects in the unfinished archive\n  \
-               hint: start the server or check --url, then resume; to continue, run `elysiactl jobs resume JOB`\n",
+               hint: start the server or check --url, then resume; to continue, run `elysiactl jobs resume JOB --state-dir STATE`\n",
     },
     Row {
         code: 6,
@@ -116,7 +116,7 @@ const ROWS: [Row; 19] = [
         code: 10,
         how: "a job that does not exist",
         reach: || run(World::with(0), "jobs show ffffffff"),
-        says: "error: there is no job `ffffffff`\n  hint: run `elysiactl jobs ls` for a list of jobs\n",
+        says: "error: there is no job `ffffffff`\n  hint: run `elysiactl jobs ls --state-dir STATE` for a list of jobs\n",
     },
     Row {
         code: 11,

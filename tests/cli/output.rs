@@ -100,6 +100,7 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     world.store().fill("Other", 3, 4, 1);
     let mut ends = vec![incomplete];
     for words in [
+        "col backup Article Other -o both".to_owned(),
         "jobs ls".to_owned(),
         format!("jobs show {job}"),
         format!("{words} --resume -z"),

@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use support::program::words::{fails, named};
+use support::program::words::{fails_at_last, named};
 use support::program::{Ended, Pty, Running, World, start};
 
 /// Starts the program with a terminal as standard input.
@@ -79,15 +79,14 @@ fn without_a_terminal_or_with_no_input_nothing_is_confirmed() {
         "col clear Article --method by-id",
     ] {
         let expected = format!("error: not confirmed: standard input is not a terminal\n{hint}");
-        fails(&world, words, 15, &expected);
+        fails_at_last(&world, words, 15, &expected);
         let pty = Pty::open();
         let ended = at_terminal(&world, &format!("{words} --no-input"), &pty)
             .wait()
             .with(15);
-        assert_eq!(
-            ended.stderr,
-            format!("error: not confirmed: --no-input is set\n{hint}")
-        );
+        let expected = format!("(Article)\nerror: not confirmed: --no-input is set\n{hint}");
+        assert!(ended.stderr.ends_with(&expected), "{ended:#?}");
+        assert_eq!(world.writes(), [""; 0]);
     }
     let mut piped = world.command("col clear Article");
     piped.stdin(std::fs::File::open("/proc/self/comm").unwrap());

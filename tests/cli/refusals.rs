@@ -74,7 +74,7 @@ fn a_restore_from_a_moved_archive_names_the_unfinished_job() {
     let job = world.unfinished().unwrap();
     std::fs::rename(world.path().join(archive), world.path().join("moved.json")).unwrap();
     let ended = world.run(&words("./moved.json")).with(7);
-    let hint = format!("run `elysiactl jobs resume {job}`");
+    let hint = format!("run `elysiactl jobs resume {job} --state-dir ");
     assert!(ended.stderr.contains(&hint), "{ended:#?}");
 }
 
@@ -401,4 +401,31 @@ impl Drop for Mounted {
         let _ = std::process::Command::new("umount").arg(&self.0).output();
         let _ = std::fs::remove_dir(&self.0);
     }
+}
+
+#[test]
+fn a_clean_up_that_fails_does_not_hide_why_the_restore_was_refused() {
+    use elysiactl::sandbox::{Rule, When};
+    let world = World::with(3);
+    let archive = world.run("col backup Article -o out").with(0).path();
+    for (method, path, status) in [
+        ("POST", "/v1/batch/objects", 404),
+        ("DELETE", "/v1/schema/Copy", 403),
+    ] {
+        world.sandbox.faults().add(Rule::new(
+            method,
+            path,
+            When::Always,
+            support::status(status),
+        ));
+    }
+    let ended = world
+        .run(&format!("col restore {} --name Copy", archive.display()))
+        .with(7);
+    let (warnings, error) = ended.stderr.split_once("error: ").unwrap();
+    assert!(
+        warnings.contains("the new collection could not be deleted"),
+        "{ended:#?}"
+    );
+    assert!(error.contains("404"), "{ended:#?}");
 }

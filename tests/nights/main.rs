@@ -1,6 +1,8 @@
 //! Seven nights of an unattended cron job. Each night must end with a new, verified archive, or with a non-zero exit
 //! code and the reason; never with a false success or an endless loop.
 
+mod restarts;
+
 use std::path::PathBuf;
 
 use elysiactl::sandbox::{Fault, Rule, When};

@@ -1,6 +1,7 @@
 //! What a job records about its command line besides its request, and how `jobs resume` and `jobs cancel` get it back.
 //!
-//! A recorded flag is added to the command line unless it is typed there. Secrets are not recorded. What could start a
+//! A recorded flag is added to the command line unless it is typed there, and a recorded variable to the environment
+//! unless it is set there. Secrets are not recorded. What could start a
 //! program is used only if nobody else could have written the record.
 
 use std::collections::BTreeMap;
@@ -34,6 +35,8 @@ const PING: &str = "ping_url";
 pub(super) struct Surroundings {
     /// The values of each flag that was typed or set by its variable.
     flags: BTreeMap<String, Vec<String>>,
+    /// The variable of each flag that was set by one.
+    variables: BTreeMap<String, String>,
     /// Where hooks run.
     directory: Option<PathBuf>,
     env_file: Option<PathBuf>,
@@ -83,8 +86,16 @@ impl Surroundings {
         };
         let config = places::config_file(environment);
         let is_text = |path: &PathBuf| path.to_str().is_some();
+        let flags: BTreeMap<String, Vec<String>> = ids.filter_map(values).collect();
+        let variable = |id: &String| {
+            Some((
+                id.clone(),
+                line.invocation.variables.get(&flag(id))?.clone(),
+            ))
+        };
         Surroundings {
-            flags: ids.filter_map(values).collect(),
+            variables: flags.keys().filter_map(variable).collect(),
+            flags,
             directory: resumed
                 .directory
                 .clone()
@@ -161,7 +172,6 @@ pub(super) fn recall(
             .clone()
             .with("XDG_CONFIG_HOME", &home.to_string_lossy());
     }
-    let flag = |id: &str| id.replace('_', "-");
     let is_typed =
         |id: &str| line.given(id).is_some() && !line.invocation.variables.contains_key(&flag(id));
     let mut flags = Vec::new();
@@ -169,6 +179,12 @@ pub(super) fn recall(
         let applies = is_resume || OF_CONNECTION.contains(&id.as_str());
         // The certificate of another server is verified.
         if !applies || is_typed(id) || id == INSECURE && is_typed("url") {
+            continue;
+        }
+        if let Some(name) = found.variables.get(id) {
+            if environment.get(name).is_none() {
+                *environment = environment.clone().with(name, &values.join(","));
+            }
             continue;
         }
         flags.extend(values.iter().map(|value| match value.as_str() {
@@ -184,6 +200,10 @@ pub(super) fn recall(
         ));
     }
     Ok((CommandLine::parse(with_flags(flags), environment)?, resumed))
+}
+
+fn flag(id: &str) -> String {
+    id.replace('_', "-")
 }
 
 /// The request of the job that `jobs resume` or `jobs cancel` names.

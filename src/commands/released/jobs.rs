@@ -135,6 +135,8 @@ fn restores(jobs: &StateDir, job: &State, subset: &Subset) -> Result<Vec<Restore
                 schema,
                 ..Reshape::default()
             },
+            // The job exists, so the user has confirmed its cost.
+            revectorize: true,
             ..RestoreOptions::new(archive)
         })
     };

@@ -101,8 +101,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     }))
 }
 
-/// Adds what any run of the job has asked for. The user has confirmed its cost.
+/// Adds what any run of the job has asked for.
 pub(in crate::commands) fn with_noted_wishes(request: &mut RestoreOptions, state: &State) {
     request.verify |= stage::WANTED.is_in(state);
-    request.revectorize = true;
 }

@@ -122,6 +122,25 @@ impl World {
         jobs.into_iter().map(|job| job.state.unwrap()).collect()
     }
 
+    /// Lets time pass for all jobs and runs, by moving their starts back.
+    pub fn pass_hours(&self, hours: i64) {
+        for (kind, name) in [("jobs", "state.json"), ("runs", "run.json")] {
+            let folders = std::fs::read_dir(self.state_dir().join(kind));
+            for folder in folders.into_iter().flatten() {
+                let path = folder.unwrap().path().join(name);
+                let Ok(text) = std::fs::read(&path) else {
+                    continue;
+                };
+                let mut state: Value = serde_json::from_slice(&text).unwrap();
+                let started: jiff::Timestamp = state["started"].as_str().unwrap().parse().unwrap();
+                state["started"] = (started - jiff::SignedDuration::from_hours(hours))
+                    .to_string()
+                    .into();
+                std::fs::write(path, state.to_string()).unwrap();
+            }
+        }
+    }
+
     /// The id of the only unfinished job, if there is one.
     pub fn unfinished(&self) -> Option<String> {
         let mut unfinished: Vec<State> = self.jobs();
@@ -259,8 +278,9 @@ impl World {
         ended
     }
 
+    /// Waits until the sandbox has processed every request that has arrived.
     #[track_caller]
-    fn wait_until_idle(&self) {
+    pub fn wait_until_idle(&self) {
         let since = Instant::now();
         while !self.sandbox.is_idle() {
             assert!(since.elapsed() < STUCK, "a request is stuck");

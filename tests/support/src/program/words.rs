@@ -2,9 +2,11 @@
 
 use super::{Ended, World};
 
-/// Replaces the address by URL, the folder by DIR, and job ids by JOB.
+/// Replaces the address by URL, the state folder by STATE, the folder by DIR, and job ids by JOB.
 pub fn named(world: &World, text: &str) -> String {
+    let flag = format!("--state-dir {}", world.state_dir().display());
     let mut text = text
+        .replace(&flag, "--state-dir STATE")
         .replace(&world.sandbox.url(), "URL")
         .replace(&world.path().display().to_string(), "DIR");
     for job in world.jobs() {

@@ -1,0 +1,284 @@
+//! The command that is printed after an interruption does what the first command was asked to do.
+
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use elysiactl::sandbox::{Rule, Settings, When};
+use support::program::{Ended, Moment, World, start};
+
+const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Article");
+const BACKUP: &str = "col backup Article -o out --batch-size 20 --workers 1";
+
+fn three_collections() -> World {
+    let world = World::new(Settings::default());
+    for name in ["NightA", "NightB", "NightC"] {
+        world.store().fill(name, 50, 4, 1);
+    }
+    world
+}
+
+/// Runs a command while the server refuses to list a collection after two pages; it ends with 5.
+#[track_caller]
+fn interrupted(world: &World, collection: &str, command: Command) -> Ended {
+    let listing = format!("/v1/objects?class={collection}");
+    let rule = Rule::new(
+        "GET",
+        &listing,
+        When::Nth(4..=u64::MAX),
+        support::unavailable(),
+    );
+    world.sandbox.faults().add(rule);
+    let mut command = command;
+    command.args(["--retry-for", "1ms"]);
+    let ended = start(command).wait().with(5);
+    world.sandbox.faults().clear();
+    ended
+}
+
+/// Pastes the last printed command that starts with these words into a new shell in another folder.
+#[track_caller]
+fn paste(world: &World, ended: &Ended, words: &str) -> Ended {
+    let printed = ended
+        .stderr
+        .rsplit('`')
+        .find(|text| text.starts_with(words));
+    let printed = printed.unwrap_or_else(|| panic!("`{words}` is not printed: {ended:#?}"));
+    let program = world.command("");
+    let folder = std::path::Path::new(program.get_program())
+        .parent()
+        .unwrap();
+    let mut shell = Command::new("/bin/sh");
+    shell
+        .args(["-c", printed])
+        .current_dir("/")
+        .env_clear()
+        .env("PATH", folder)
+        .env("HOME", world.at("another home"))
+        .stdin(std::process::Stdio::null())
+        .stdout(std::process::Stdio::piped())
+        .stderr(std::process::Stdio::piped());
+    start(shell).wait()
+}
+
+#[test]
+fn the_printed_command_finishes_all_collections() {
+    let world = three_collections();
+    let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast";
+    let ended = interrupted(&world, "NightB", world.command(words));
+    assert_eq!(world.archives("out").len(), 1);
+    let listed = world.run("jobs ls --unfinished --json").with(0).json();
+    let run = listed.iter().find(|line| line["type"] == "run").unwrap();
+    let member = listed.iter().find(|line| line["type"] == "job").unwrap();
+    assert_eq!(member["run"], run["run"]);
+    for line in &listed {
+        support::program::schema::check_line(&support::program::schema::schema(), line);
+    }
+    let shown = world.run(&format!("jobs show {}", run["run"].as_str().unwrap()));
+    assert!(shown.with(0).stdout.contains("NightC"));
+
+    paste(&world, &ended, "elysiactl jobs resume").with(0);
+    let archives = world.archives("out");
+    let collections: Vec<&str> = archives.iter().map(|name| &name[..6]).collect();
+    assert_eq!(collections, ["NightA", "NightB", "NightC"]);
+    paste(&world, &ended, "elysiactl jobs resume").with(2);
+}
+
+#[test]
+fn a_resumed_run_backs_up_again_what_is_too_old_for_tonight() {
+    for (hours, archives) in [(11, 3), (13, 4)] {
+        let world = three_collections();
+        let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast --resume";
+        interrupted(&world, "NightB", world.command(words));
+        world.pass_hours(hours);
+        world.run(words).with(0);
+        let all = world.archives("out");
+        let of_first = all.iter().filter(|name| name.starts_with("NightA"));
+        assert_eq!(of_first.count(), archives - 2, "{all:?}");
+    }
+}
+
+#[test]
+fn the_limits_hold_after_a_resume_unless_others_are_typed() {
+    let world = World::with(200);
+    let limits = "--rate 90000/s --max-memory 200MiB";
+    interrupted(
+        &world,
+        "Article",
+        world.command(&format!("{BACKUP} {limits}")),
+    );
+    let job = world.unfinished().unwrap();
+    let resume = world.command(&format!("jobs resume {job} --batch-size 25"));
+    interrupted(&world, "Article", resume);
+    let before = world.sandbox.requests().len();
+    world.run(&format!("jobs resume {job}")).with(0);
+    let requests = world.sandbox.requests();
+    assert!(
+        requests[before..]
+            .iter()
+            .any(|it| it.path.contains("limit=25"))
+    );
+    // Every process records the limits that it works with.
+    let request = std::fs::read(world.state_dir().join(format!("jobs/{job}/request.json")));
+    let request: serde_json::Value = serde_json::from_slice(&request.unwrap()).unwrap();
+    let tuning = &request["limits"]["tuning"];
+    assert_eq!(tuning["objects_per_second"], 90_000.0);
+    assert_eq!(tuning["workers"], 1);
+    assert_eq!(tuning["max_memory"], 200 << 20);
+}
+
+#[test]
+fn a_job_continues_for_as_long_as_its_first_command_has_allowed() {
+    for (more, continues) in [("", true), ("--resume-within 1d", false)] {
+        let world = World::with(200);
+        world.run_killed(
+            &format!("{BACKUP} --resume-within 7d"),
+            5,
+            LISTING,
+            Moment::Before,
+        );
+        let job = world.unfinished().unwrap();
+        world.pass_hours(25);
+        world.run(&format!("jobs resume {job} {more}")).with(0);
+        assert_eq!(world.jobs()[0].job.as_str() == job, continues, "{more}");
+    }
+}
+
+#[test]
+fn a_backup_that_starts_over_is_verified_before_it_prunes() {
+    let world = World::with(200);
+    let old = world.run(BACKUP).with(0).path();
+    let words = format!("{BACKUP} --block-writes --verify --keep-last 1");
+    world.run_killed(&words, 5, LISTING, Moment::Before);
+    // A restart of the server lifts the block.
+    world.store().set_read_only("Article", false);
+    let job = world.unfinished().unwrap();
+    let ended = world.run(&format!("jobs resume {job}")).with(0);
+    assert!(ended.stderr.contains("starts over"), "{ended:#?}");
+    assert!(!world.path().join(old).exists());
+    let [archive] = &world.archives("out")[..] else {
+        panic!("{ended:#?}")
+    };
+    assert!(
+        world
+            .path()
+            .join(format!("out/.{archive}.verified.json"))
+            .exists()
+    );
+}
+
+/// A backup whose hook writes the file `ran`.
+fn with_hook(world: &World) -> Command {
+    let mut command = world.command(BACKUP);
+    command.args(["--on-success", "/bin/sh -c :>ran"]);
+    command
+}
+
+#[test]
+fn the_hook_runs_and_the_metrics_show_the_success() {
+    let world = World::with(200);
+    let mut command = with_hook(&world);
+    command.args(["--metrics-file", "job.prom"]);
+    let ended = interrupted(&world, "Article", command);
+    let metrics = || std::fs::read_to_string(world.at("job.prom")).unwrap();
+    let succeeded = |line: &str| line.starts_with("elysiactl_last_success");
+    assert!(!metrics().lines().any(succeeded), "{}", metrics());
+    paste(&world, &ended, "elysiactl jobs resume").with(0);
+    assert!(world.path().join("ran").exists());
+    assert!(metrics().lines().any(succeeded), "{}", metrics());
+}
+
+#[test]
+fn a_hook_that_others_could_have_written_does_not_run() {
+    let world = World::with(200);
+    world.kill_command(with_hook(&world), 5, LISTING, Moment::Before);
+    let job = world.unfinished().unwrap();
+    let folder = world.state_dir().join("jobs").join(&job);
+    std::fs::set_permissions(folder, PermissionsExt::from_mode(0o770)).unwrap();
+    let ended = world.run(&format!("jobs resume {job}")).with(0);
+    assert!(
+        ended.stderr.contains("others may write to it"),
+        "{ended:#?}"
+    );
+    assert!(!world.path().join("ran").exists());
+}
+
+#[test]
+fn secrets_are_not_recorded_and_the_resume_says_so() {
+    let world = World::new(Settings {
+        api_key: Some("secret-key".to_owned()),
+        ..Settings::default()
+    });
+    world.store().fill("Article", 200, 4, 1);
+    let ping = format!("--ping-url {}/secret-path", world.sandbox.url());
+    let mut command = world.command(&format!("{BACKUP} {ping}"));
+    command.env("WEAVIATE_API_KEY", "secret-key");
+    world.kill_command(command, 5, LISTING, Moment::Before);
+    let job = world.unfinished().unwrap();
+    for name in ["request.json", "state.json"] {
+        let text = std::fs::read_to_string(world.state_dir().join("jobs").join(&job).join(name));
+        assert!(!text.unwrap().contains("secret-"), "{name}");
+    }
+    let mut command = world.command(&format!("jobs resume {job}"));
+    command.env("WEAVIATE_API_KEY", "secret-key");
+    let ended = start(command).wait().with(0);
+    assert!(
+        ended.stderr.contains("started with --ping-url"),
+        "{ended:#?}"
+    );
+}
+
+#[test]
+fn a_profile_that_has_become_read_only_refuses_to_block_writes() {
+    let world = World::with(200);
+    let write_profile = |more: &str| {
+        std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+        let text = format!("[profile.p]\nurl = \"{}\"\n{more}", world.sandbox.url());
+        std::fs::write(world.at("config/elysiactl/config.toml"), text).unwrap();
+    };
+    write_profile("");
+    world.run_killed(
+        &format!("{BACKUP} --block-writes -P p"),
+        5,
+        LISTING,
+        Moment::Before,
+    );
+    world.store().set_read_only("Article", false);
+    write_profile("access = \"read\"\n");
+    let before = world.writes();
+    world
+        .run(&format!("jobs resume {}", world.unfinished().unwrap()))
+        .with(2);
+    assert_eq!(world.writes(), before);
+}
+
+#[test]
+fn printed_commands_name_the_state_folder() {
+    for (words, jobs) in [("elysiactl jobs resume", 1), ("elysiactl jobs cancel", 0)] {
+        let world = World::with(200);
+        let command = || {
+            let mut command = world.command(&format!("{BACKUP} --block-writes"));
+            command.args(["--state-dir", "it's my $state"]);
+            command
+        };
+        world.kill_command(command(), 5, LISTING, Moment::Before);
+        assert_eq!(world.store().read_only_shards("Article").len(), 1);
+        let mut elsewhere = command();
+        elsewhere.env(
+            "WEAVIATE_URL",
+            world.sandbox.url().replace("127.0.0.1", "localhost"),
+        );
+        let refused = start(elsewhere).wait().with(8);
+        paste(&world, &refused, words).with(0);
+        assert_eq!(world.store().read_only_shards("Article"), [""; 0]);
+        assert_eq!(world.archives("out").len(), jobs);
+    }
+}
+
+#[test]
+fn a_question_that_cannot_be_asked_is_shown() {
+    let world = World::with(20);
+    let ended = world.run("col clear Article").with(15);
+    for words in ["objects", "20", "cannot ask: "] {
+        assert!(ended.stderr.contains(words), "{ended:#?}");
+    }
+}

@@ -1,0 +1,73 @@
+//! A month of nightly backups of all collections, restarted by a service manager while one collection fails.
+
+use std::collections::BTreeMap;
+
+use elysiactl::sandbox::{Rule, Settings, When};
+use support::program::World;
+
+const NIGHTLY: &str =
+    "col backup --all -o backups --resume --verify --keep-last 7 --retry-for 1ms -q";
+const HEALTHY: [&str; 2] = ["Article", "Zoo"];
+/// It is backed up between the healthy ones.
+const FAILING: &str = "Broken";
+const BAD_NIGHTS: std::ops::RangeInclusive<usize> = 11..=15;
+
+/// The nights of the archives of each collection. In night N, every collection has N objects.
+fn nights(world: &World) -> BTreeMap<String, Vec<usize>> {
+    let mut all = BTreeMap::<String, Vec<usize>>::new();
+    for line in world.run("backups ls --from backups --json").with(0).json() {
+        if let (Some(name), Some(objects)) = (line["collection"].as_str(), line["objects"].as_u64())
+        {
+            all.entry(name.to_owned())
+                .or_default()
+                .push(objects as usize);
+        }
+    }
+    for nights in all.values_mut() {
+        nights.sort_unstable();
+        nights.dedup();
+    }
+    all
+}
+
+#[test]
+fn thirty_nights_keep_every_night_of_the_healthy_collections() {
+    let world = World::new(Settings::default());
+    let mut of_failing = Vec::new();
+    for night in 1..=30 {
+        for name in HEALTHY.into_iter().chain([FAILING]) {
+            world.store().fill(name, night, 2, 1);
+        }
+        if BAD_NIGHTS.contains(&night) {
+            let listing = format!("/v1/objects?class={FAILING}");
+            world.sandbox.faults().add(Rule::new(
+                "GET",
+                &listing,
+                When::Always,
+                support::unavailable(),
+            ));
+            // The restarts go on for the whole day.
+            for _ in 0..8 {
+                world.run(NIGHTLY).with(5);
+                world.pass_hours(3);
+            }
+            world.sandbox.faults().clear();
+        } else {
+            world.run(NIGHTLY).with(0);
+            world.pass_hours(24);
+            of_failing.push(night);
+        }
+        let found = nights(&world);
+        let last_seven: Vec<usize> = (night.max(7) - 6..=night).collect();
+        for name in HEALTHY {
+            assert_eq!(found[name], last_seven, "{name} after night {night}");
+        }
+        assert_eq!(
+            found[FAILING],
+            of_failing[of_failing.len().max(7) - 7..],
+            "after night {night}"
+        );
+    }
+    assert_eq!(world.unfinished(), None);
+    assert_eq!(world.archives("backups").len(), 3 * 7);
+}
