@@ -30,7 +30,7 @@ pub use crate::commands::request::{
     BackupOptions, ClearOptions, CopyOptions, Limits, Request, RestoreOptions,
 };
 pub use crate::commands::run::Outcomes;
-use crate::commands::run::{Caller, Named};
+use crate::commands::run::{Caller, NamedBy};
 pub use crate::commands::{
     BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Inactive, Labels, Outcome, Reshape,
     Subset, Unfinished,
@@ -109,7 +109,7 @@ impl Runner {
         let (mut caller, plans) = (self.0.clone(), Arc::new(Plans::default()));
         caller.session.is_dry_run = true;
         caller.session.reporter = plans.clone();
-        match caller.carry_out(request, Named::ByOptions).await.error {
+        match caller.carry_out(request, NamedBy::Options).await.error {
             Some((_, error)) => Err(error),
             None => Ok(std::mem::take(&mut *plans.0.lock())),
         }
@@ -117,7 +117,7 @@ impl Runner {
 
     /// Carries out the request. One collection that fails does not stop the others.
     pub async fn run(&self, request: &Request) -> Outcomes {
-        self.0.carry_out(request, Named::ByOptions).await
+        self.0.carry_out(request, NamedBy::Options).await
     }
 
     /// Continues the job or the run with this id, with its recorded options and limits. The id of a job that belongs to a

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::released::work_of;
 use super::request::{self, Limits, Needs, Request, Work};
-use super::run::{Named, RunState, RunStatus};
+use super::run::{NamedBy, RunState, RunStatus};
 use super::session::notes::age;
 use super::{backup, copy, identity, restore};
 use crate::error::{Error, Kind, Result};
@@ -144,8 +144,8 @@ impl Recorded {
     }
 
     /// How the user has named the work.
-    pub fn named(&self) -> Named<'_> {
-        self.run.as_ref().map_or(Named::ByJob, Named::ByRun)
+    pub fn named(&self) -> NamedBy<'_> {
+        self.run.as_ref().map_or(NamedBy::Job, NamedBy::Run)
     }
 }
 

@@ -155,12 +155,7 @@ const RESTORE: &[Case] = &[
     ),
     (
         "--from {in} latest:Article",
-        &[
-            "--merge",
-            "--force",
-            "--on-conflict overwrite",
-            "--force-schema",
-        ],
+        &["--merge", "--force", "--on-conflict skip", "--force-schema"],
     ),
     (
         "flat.jsonl --name New",
@@ -212,15 +207,10 @@ const COPY: &[Case] = &[
         ],
     ),
     ("Article New --block-writes", &["--leave-blocked"]),
+    ("Article --to :", &["--catch-up", "--name Article=New"]),
     (
         "Article Author",
-        &[
-            "--merge",
-            "--force",
-            "--on-conflict overwrite",
-            "--force-schema",
-            "--catch-up",
-        ],
+        &["--merge", "--force", "--on-conflict skip", "--force-schema"],
     ),
     ("Shop New", &["--tenant cold", "--activate-tenants"]),
     (
@@ -229,12 +219,11 @@ const COPY: &[Case] = &[
             "--to other:",
             "--with-references",
             "--name-suffix New",
-            "--name Book=Volume",
             "--target-token-file key",
         ],
     ),
     (
-        "[BS]* --to : --name-suffix New",
+        "*o* --to : --name-suffix New",
         &["--exclude Book", "--skip-inactive", "--skip-references"],
     ),
 ];
@@ -246,7 +235,8 @@ const CLEAR: &[Case] = &[
     ("Article --force", &["--with-new"]),
     ("Article --force", &["--where views>=0"]),
     ("Article --force", &["--ids @ids"]),
-    ("Shop --force", &["--tenant cold", "--activate-tenants"]),
+    ("Shop --force", &["--tenant warm"]),
+    ("Shop --force --method by-id", &["--activate-tenants"]),
     ("Shop --force", &["--skip-inactive"]),
     ("Shop --force", &["--with-inactive"]),
 ];

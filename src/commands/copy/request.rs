@@ -144,8 +144,9 @@ pub(in crate::commands) fn with_noted_wishes(
     request.verify |= stage::WANTED.is_in(state);
     request.force_schema |= FORCE_SCHEMA.is_in(state);
     request.revectorize |= REVECTORIZE.is_in(state);
-    request.catch_up |= CATCH_UP.is_in(state);
     request.switch_alias = ALIAS.of_member(member).of(state)?;
     request.block_writes = block_writes(state)?;
+    // A block implies it.
+    request.catch_up |= CATCH_UP.is_in(state) && request.block_writes.is_none();
     Ok(())
 }

@@ -40,13 +40,13 @@ pub(crate) struct Caller {
 
 /// How the user has named the work.
 #[derive(Clone, Copy)]
-pub(crate) enum Named<'a> {
+pub(crate) enum NamedBy<'a> {
     /// By a command with all its options.
-    ByOptions,
+    Options,
     /// By the id of a job that belongs to no run.
-    ByJob,
+    Job,
     /// By the id of a run or of one of its jobs.
-    ByRun(&'a RunState),
+    Run(&'a RunState),
 }
 
 impl Caller {
@@ -54,13 +54,13 @@ impl Caller {
     pub fn carry_out<'a>(
         &'a self,
         request: &'a Request,
-        named: Named<'a>,
+        named: NamedBy<'a>,
     ) -> BoxFuture<'a, Outcomes> {
         Box::pin(async move {
             let session = request.limits.applied_to(&self.session);
             let driver = Driver {
                 confirm: Some(&*self.confirm),
-                is_by_id: !matches!(named, Named::ByOptions),
+                is_by_id: !matches!(named, NamedBy::Options),
                 ..Driver::new(&session, request)
             };
             let mut outcomes = Outcomes::default();
@@ -78,7 +78,7 @@ impl Caller {
     async fn run_jobs(
         &self,
         driver: &Driver<'_>,
-        named: Named<'_>,
+        named: NamedBy<'_>,
         outcomes: &mut Outcomes,
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
@@ -117,14 +117,14 @@ impl Caller {
         &self,
         driver: &Driver<'_>,
         server: &Server,
-        named: Named<'_>,
+        named: NamedBy<'_>,
         outcomes: &mut Outcomes,
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
         let names = request.work.members();
         check(request)?;
         let run = match named {
-            Named::ByRun(run) => Some(Run::open(driver, server, Some(run))?),
+            NamedBy::Run(run) => Some(Run::open(driver, server, Some(run))?),
             _ if names.len() > 1 && !session.is_dry_run => Some(Run::open(driver, server, None)?),
             _ => None,
         };
