@@ -65,6 +65,8 @@ const SHARED: &[&str] = &[
     "--env-file variables",
     "--log-file job.log",
     "--log-format json",
+    "--node-url {url}",
+    "--consistency one",
 ];
 
 const BACKUP: &[Case] = &[
@@ -191,6 +193,7 @@ const COPY: &[Case] = &[
             "--ids @ids",
             "--revectorize",
             "--target-url {url}",
+            "--target-node-url {url}",
             "--target-grpc-url {grpc}",
             "--target-api-key-file key",
             "--target-client-cert {pem}/signed.pem",

@@ -91,7 +91,13 @@ impl ClearPlan {
             }
         };
         let is_more = self.objects() > shown.objects();
-        is_same && self.tenants == shown.tenants && (!is_more || self.allows_new(request))
+        // A tenant that an unfinished job has activated is inactive again after the job was undone.
+        let is_as_shown = |(now, shown): (&TenantState, &TenantState)| {
+            now == shown || now.name == shown.name && now.status == TenantStatus::Cold
+        };
+        let has_same_tenants = self.tenants.len() == shown.tenants.len()
+            && self.tenants.iter().zip(&shown.tenants).all(is_as_shown);
+        is_same && has_same_tenants && (!is_more || self.allows_new(request))
     }
 }
 
