@@ -8,6 +8,7 @@ mod completion;
 mod conflicts;
 mod connections;
 mod contact;
+mod conversions;
 mod copies;
 mod demo;
 mod diff;
