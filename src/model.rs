@@ -118,9 +118,10 @@ pub struct CollectionName(String);
 
 impl CollectionName {
     /// Checks a name against the server's rules (letters, digits and `_`, starting with a letter, at most 255
-    /// characters) and capitalises its first letter, like the server.
+    /// characters) and capitalises its first letter, like the server. A namespace may come first: `acme:Movie`.
     pub fn parse(name: &str) -> Result<Self> {
-        let mut letters = name.chars();
+        let own = without_namespace(name);
+        let mut letters = own.chars();
         let well_formed = letters
             .next()
             .is_some_and(|first| first.is_ascii_alphabetic())
@@ -133,12 +134,23 @@ impl CollectionName {
                 ),
             );
         }
-        Ok(CollectionName(name[..1].to_ascii_uppercase() + &name[1..]))
+        let (mut name, first) = (name.to_owned(), name.len() - own.len());
+        name[first..=first].make_ascii_uppercase();
+        Ok(CollectionName(name))
     }
 
     /// The name.
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+}
+
+/// A key that belongs to no namespace sees each collection with its namespace in front.
+pub(crate) fn without_namespace(name: &str) -> &str {
+    let is_allowed = |letter: u8| matches!(letter, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    match name.split_once(':') {
+        Some((namespace, own)) if namespace.len() >= 3 && namespace.bytes().all(is_allowed) => own,
+        _ => name,
     }
 }
 
@@ -374,7 +386,13 @@ mod tests {
             CollectionName::parse("article").unwrap().as_str(),
             "Article"
         );
-        for bad in ["", "9a", "Bad-Name", "_a", "a b", "é"] {
+        assert_eq!(
+            CollectionName::parse("acme:movie").unwrap().as_str(),
+            "acme:Movie"
+        );
+        for bad in [
+            "", "9a", "Bad-Name", "_a", "a b", "é", "acme:", "../a:B", "Acme:B",
+        ] {
             assert_eq!(
                 CollectionName::parse(bad).unwrap_err().kind(),
                 Kind::Usage,

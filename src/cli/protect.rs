@@ -5,16 +5,21 @@
 
 use crate::error::{Error, Kind, Result};
 pub use crate::model::matches_glob;
+use crate::model::without_namespace;
 
 /// Names that are always protected.
 pub const ALWAYS: [&str; 3] = ["ELYSIACTL_*", "*_SYSTEM", ".internal*"];
 
 /// The pattern that protects `name`: one of [`ALWAYS`], or one of the profile's `protect` list.
 pub fn protecting<'a>(name: &str, profile: &'a [String]) -> Option<&'a str> {
-    let always = ALWAYS.into_iter();
+    let (always, own) = (ALWAYS.into_iter(), without_namespace(name));
     always
         .chain(profile.iter().map(String::as_str))
-        .find(|pattern| matches_glob(pattern, name) || matches_glob(&capitalised(pattern), name))
+        .find(|pattern| {
+            let matches =
+                |name| matches_glob(pattern, name) || matches_glob(&capitalised(pattern), name);
+            matches(name) || matches(own)
+        })
 }
 
 /// Refuses a destructive command on a protected collection.
@@ -37,11 +42,12 @@ pub fn refuse_protected(name: &str, profile: &[String]) -> Result<()> {
 
 // The server capitalises the first letter of a name, so a pattern may be written without the capital.
 fn capitalised(pattern: &str) -> String {
-    let mut letters = pattern.chars();
-    match letters.next() {
-        Some(first) => first.to_ascii_uppercase().to_string() + letters.as_str(),
-        None => String::new(),
+    let first = pattern.len() - without_namespace(pattern).len();
+    let mut pattern = pattern.to_owned();
+    if let Some(letter) = pattern.get_mut(first..=first) {
+        letter.make_ascii_uppercase();
     }
+    pattern
 }
 
 #[cfg(test)]
@@ -53,6 +59,7 @@ mod tests {
         for name in [
             "ELYSIACTL_JOBS",
             "ELYSIACTL_",
+            "acme:ELYSIACTL_JOBS",
             "Billing_SYSTEM",
             ".internal",
             ".internal_users",
@@ -76,6 +83,8 @@ mod tests {
         let profile = ["prod*".to_owned(), "Users".to_owned()];
         assert_eq!(protecting("ProdOrders", &profile), Some("prod*"));
         assert_eq!(protecting("Users", &profile), Some("Users"));
+        assert_eq!(protecting("acme:Users", &profile), Some("Users"));
+        assert!(protecting("acme:Users", &["acme:users".to_owned()]).is_some());
         assert_eq!(protecting("Users2", &profile), None);
         assert_eq!(
             refuse_protected("ProdOrders", &profile)

@@ -63,7 +63,8 @@ impl DataType {
 
 /// The names of data types start with a lower-case letter, those of collections with a capital.
 fn reference_target(name: &str) -> Option<CollectionName> {
-    let is_name = name.starts_with(|first: char| first.is_ascii_uppercase());
+    let is_name =
+        super::without_namespace(name).starts_with(|first: char| first.is_ascii_uppercase());
     CollectionName::parse(name).ok().filter(|_| is_name)
 }
 

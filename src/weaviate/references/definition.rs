@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::error::Result;
+use crate::model::without_namespace;
 use crate::model::{CollectionName, Definition, Renames, set_member};
 
 /// The definition with another name. References to its own collection are renamed too.
@@ -68,7 +69,8 @@ pub fn split_references(create: &mut Value, existing: &BTreeSet<CollectionName>)
     let own = create.get("class").cloned();
     let is_there = |target: &Value| {
         let name = target.as_str().unwrap_or_default();
-        let is_reference = name.starts_with(|first: char| first.is_ascii_uppercase());
+        let is_reference =
+            without_namespace(name).starts_with(|first: char| first.is_ascii_uppercase());
         !is_reference
             || Some(target) == own.as_ref()
             || existing.iter().any(|existing| existing.as_str() == name)
