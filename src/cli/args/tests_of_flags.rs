@@ -116,7 +116,8 @@ fn every_flag_is_used_by_the_program() {
             let id = arg.get_id().as_str();
             let is_read = match struct_of(&sources, &path, id) {
                 Some(owner) => is_read_of(&sources, &owner, id),
-                None => is_read(&sources, id),
+                // A flag of several commands may be read by its name.
+                None => is_read(&sources, id) || sources.contains(&format!("(\"{id}\")")),
             };
             assert!(is_read, "{path} --{long} is read by nobody");
         }
