@@ -2,8 +2,8 @@
 
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
-use support::program::World;
 use support::post;
+use support::program::World;
 
 const MOVE: &str = "col copy Old New --block-writes --switch-alias Current --drain 1ms --verify";
 

@@ -1,5 +1,6 @@
 //! Collections with three replicas, of which one has missed writes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use elysiactl::sandbox::{
@@ -262,14 +263,7 @@ fn an_inactive_tenant_is_not_read_from_a_stale_replica() {
 #[test]
 fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
     for setup in setups() {
-        for (version, is_balanced, read) in [
-            (
-                "1.40.0",
-                true,
-                "col clear Article --force --backup-to backups",
-            ),
-            ("1.32.0", false, "col backup Article --verify"),
-        ] {
+        for (version, is_balanced) in [("1.40.0", true), ("1.32.0", false)] {
             let cluster = Cluster::stale(
                 Setup {
                     version,
@@ -279,10 +273,27 @@ fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
                 4,
             );
             let (truth, nodes) = (cluster.store().dump("Article"), cluster.node_urls());
-            let words = format!("{read} --consistency all --batch-size 7 {nodes}");
+            let words = format!(
+                "col clear Article --force --backup-to backups --consistency all --batch-size 7 {nodes}"
+            );
             cluster.world.run(&words).with(0);
             assert!(cluster.archived() == truth, "{setup:?} on {version}");
         }
+    }
+}
+
+/// An older server would repair a replica with the listed parts of an object only.
+#[test]
+fn an_older_server_compares_its_replicas_object_by_object() {
+    for (version, by_id) in [("1.39.0", 60), ("1.40.0", 0)] {
+        let world = Cluster::new(Setup { version, ..USUAL }).world;
+        world.run("col backup Article").with(0);
+        let requests = world.sandbox.requests();
+        let paths = requests.iter().map(|it| it.path.as_str());
+        let asked: BTreeSet<_> = paths
+            .filter(|it| it.starts_with("/v1/objects/Article/"))
+            .collect();
+        assert_eq!(asked.len(), by_id, "{version}");
     }
 }
 

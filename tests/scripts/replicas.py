@@ -30,6 +30,12 @@ STALE = 3
 NAMES = itertools.count()
 
 
+def value_of(listed):
+    """The value of an object; -1 if its property or its vector is damaged."""
+    value = listed["properties"].get("value")
+    return value if listed.get("vector") == [1, value] else -1
+
+
 class Collection:
     """A collection with three replicas. Its ledger maps (tenant, id) to the acknowledged value."""
 
@@ -95,12 +101,12 @@ class Collection:
         for tenant in self.tenants:
             after = ""
             while page := must(self.cluster.port(node), "GET", self.page(tenant, after))["objects"]:
-                found |= {(tenant, it["id"]): it["properties"]["value"] for it in page}
+                found |= {(tenant, it["id"]): value_of(it) for it in page}
                 after = page[-1]["id"]
         return found
 
     def page(self, tenant, after):
-        return f"objects?class={self.name}&limit=2000&after={after}" + (f"&tenant={tenant}" if tenant else "")
+        return f"objects?class={self.name}&limit=2000&include=vector&after={after}" + (f"&tenant={tenant}" if tenant else "")
 
     def majority(self):
         replicas = [self.replica(node) for node in NODES]

@@ -141,7 +141,9 @@ pub(super) async fn check_as_planned(
         Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {}
         Same::Unknown(doubt) => return Err(changed(&doubt.to_string())),
     }
-    if plan.allows_new(request) {
+    // The comparison with the archive then takes the place of the counts.
+    let is_count_useless = request.backup_to.is_some() && client.counts_one_replica(name);
+    if plan.allows_new(request) || is_count_useless {
         return Ok(());
     }
     let tenants: Vec<Tenant> = plan

@@ -36,6 +36,9 @@ pub(crate) enum Capability {
     /// A count is that of the majority of the replicas, and not that of the replica that answers.
     MajorityCount,
     FourBitRotationalQuantization,
+    /// A listing above level ONE repairs a replica with the whole object. Version 1.36 writes only the parts that the
+    /// listing has asked for, which destroys the object on that replica.
+    WholeRepairs,
     /// The list of shards has the status of each replica.
     ReplicaStatus,
     /// Every object of a batch that a read-only shard refuses is reported as failed.
@@ -61,7 +64,10 @@ impl Capability {
             Self::TokenizerDictionary | Self::UniqueReferences => 36,
             Self::StopwordPresets | Self::TextAnalyzer | Self::MajorityCount => 37,
             Self::FourBitRotationalQuantization => 39,
-            Self::ReplicaStatus | Self::RefusedBatches | Self::ShortWriteRetries => 40,
+            Self::WholeRepairs
+            | Self::ReplicaStatus
+            | Self::RefusedBatches
+            | Self::ShortWriteRetries => 40,
         };
         (1, minor)
     }

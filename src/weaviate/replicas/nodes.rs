@@ -69,6 +69,11 @@ impl Client {
         Capability::MajorityCount.is_in(self.version())
     }
 
+    /// True if the replicas of a collection are compared, and its count is that of any one of them.
+    pub(crate) fn counts_one_replica(&self, name: &CollectionName) -> bool {
+        self.checks_replicas(name) && !self.counts_majority()
+    }
+
     /// True if a read has the ids of every replica, from the address of each node.
     pub(crate) fn lists_each_node(&self) -> bool {
         !self.nodes.is_empty()

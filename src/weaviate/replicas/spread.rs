@@ -119,7 +119,7 @@ impl Client {
             limit: keys.len() as u32,
         };
         let settings = collection.settings();
-        let lists = if !settings.deletes_on_conflict {
+        let lists = if self.may_list_above_one(&collection.name) {
             vec![
                 self.stamps_of_these(self.highest_level(), &request, keys)
                     .await?,

@@ -5,6 +5,7 @@
 //! answering replica lacks (1.40).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -14,13 +15,15 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::error::{Reaction, Result};
-use crate::model::{Key, ObjectId};
+use crate::model::{CollectionName, Key, ObjectId};
+use crate::weaviate::Capability;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::read::search_page::{FoundPage, Parts, with_ids};
 use crate::weaviate::replicas::options::Level;
+use crate::weaviate::replicas::state::Replicated;
 
 /// The update time of each listed object; `None` if the replicas disagree.
 pub(in crate::weaviate) type Stamps = BTreeMap<ObjectId, Option<i64>>;
@@ -31,14 +34,24 @@ impl Client {
         self.degraded().map_or(Level::All, |_| Level::Quorum)
     }
 
-    /// The objects of a page, or those of `keys` if it is not empty. `None` if neither gRPC nor GraphQL can list them: a
-    /// REST listing has no level.
+    /// True if the repairs of a listing above level ONE do no harm.
+    pub(in crate::weaviate) fn may_list_above_one(&self, collection: &CollectionName) -> bool {
+        let deletes = |it: Arc<Replicated>| it.settings().deletes_on_conflict;
+        Capability::WholeRepairs.is_in(self.version())
+            && !self.replicated.get(collection).is_some_and(deletes)
+    }
+
+    /// The objects of a page, or those of `keys` if it is not empty. `None` if the level would do harm, or if neither gRPC
+    /// nor GraphQL can list them: a REST listing has no level.
     pub(in crate::weaviate) async fn stamps_at(
         &self,
         level: Level,
         request: &PageRequest<'_>,
         keys: &[Key],
     ) -> Result<Option<Stamps>> {
+        if level != Level::One && !self.may_list_above_one(request.collection) {
+            return Ok(None);
+        }
         let Some(grpc) = self.grpc() else {
             return self.stamps_over_graphql(level, request, keys).await;
         };

@@ -46,6 +46,10 @@ impl Recreation {
         if tenants.len() < planned.tenants.len() {
             return Err(self.changed("some of its tenants were deleted"));
         }
+        if planned.archive.is_some() && self.client.counts_one_replica(&self.name) {
+            // Such counts differ without any write, and the archive was just seen to hold every object.
+            return Ok(());
+        }
         let active = match has_tenants {
             true => active(&tenants),
             false => vec![Tenant::NONE],

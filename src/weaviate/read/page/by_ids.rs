@@ -30,11 +30,13 @@ impl Client {
             after: None,
             limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
         };
-        let replicated = self.checked(collection).map(|it| it.settings());
+        let is_replicated = self.checks_replicas(collection);
         let mut page = match (plan, self.grpc()) {
-            (ReadPlan::Grpc, Some(grpc)) if replicated.is_none_or(|it| !it.deletes_on_conflict) => {
+            (ReadPlan::Grpc, Some(grpc))
+                if !is_replicated || self.may_list_above_one(collection) =>
+            {
                 let mut lists = Vec::new();
-                if replicated.is_some() {
+                if is_replicated {
                     lists.push(
                         self.stamps_of_these(self.highest_level(), &request, keys)
                             .await?,

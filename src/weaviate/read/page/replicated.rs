@@ -85,6 +85,7 @@ impl Client {
         let was_stale = self.keep_agreed(&mut page, &lists);
         page.objects
             .retain(|(key, _)| ids.contains(&key.id) && disputed.binary_search(&key.id).is_err());
+        let mut listed = Stamps::new();
         if lists.is_empty()
             && settings.deletes_on_conflict
             && self
@@ -94,19 +95,25 @@ impl Client {
         {
             collection.evidence.lock().is_unchecked = true;
         } else if lists.is_empty() {
-            page.objects.clear();
+            let objects = std::mem::take(&mut page.objects);
+            listed.extend(
+                objects
+                    .iter()
+                    .map(|(key, place)| (key.id, page.updated(place))),
+            );
         }
         let last = last.or(ids.last().copied());
         page.keys().for_each(|key| _ = ids.remove(&key.id));
-        let earliest = self
+        let read = self
             .add_by_id(collection, &mut page, request, ids, plan)
             .await?;
+        let was_missed = |(id, updated): (&ObjectId, &Option<i64>)| {
+            listed.get(id) != Some(updated) && updated.is_some_and(|it| self.is_before_run(it))
+        };
         {
             let mut evidence = collection.evidence.lock();
             evidence.needs_count |= !has_all_ids;
-            // Without a listing every object is read by its id, so that this shows nothing.
-            evidence.was_stale |=
-                was_stale || !lists.is_empty() && earliest.is_some_and(|it| self.is_before_run(it));
+            evidence.was_stale |= was_stale || read.iter().any(was_missed);
         }
         page.given = longest
             .max(page.objects.len())
@@ -126,9 +133,6 @@ impl Client {
     ) -> Result<Vec<Stamps>> {
         if self.lists_each_node() {
             return self.stamps_of_nodes(request).await;
-        }
-        if collection.settings().deletes_on_conflict {
-            return Ok(Vec::new());
         }
         let stamps = self.stamps_at(self.highest_level(), request, &[]).await?;
         let inconsistent = stamps
@@ -161,7 +165,7 @@ impl Client {
         was_stale
     }
 
-    /// Adds the true version of these objects. Returns the earliest of their update times.
+    /// Adds the true version of these objects. Returns their update times.
     async fn add_by_id(
         &self,
         collection: &Replicated,
@@ -169,7 +173,7 @@ impl Client {
         request: &PageRequest<'_>,
         ids: BTreeSet<ObjectId>,
         plan: ReadPlan,
-    ) -> Result<Option<i64>> {
+    ) -> Result<Stamps> {
         let read = |id| async move {
             let tenant = request.tenant.clone();
             let key = Key { tenant, id };
@@ -184,16 +188,15 @@ impl Client {
             Ok::<_, crate::error::Error>(alone.transpose()?.map(|alone| (key, alone)))
         };
         let mut objects = stream::iter(ids).map(read).buffer_unordered(AT_ONCE);
-        let mut earliest: Option<i64> = None;
+        let mut stamps = Stamps::new();
         while let Some(object) = objects.try_next().await? {
             if let Some((key, alone)) = object {
-                let updated = alone.times(0).updated;
-                earliest = Some(earliest.unwrap_or(updated).min(updated));
+                stamps.insert(key.id, Some(alone.times(0).updated));
                 page.objects.push((key, Place::Alone(Box::new(alone))));
             }
         }
         page.objects.sort_by(|one, two| one.0.cmp(&two.0));
-        Ok(earliest)
+        Ok(stamps)
     }
 }
 
