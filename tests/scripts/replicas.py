@@ -254,6 +254,19 @@ class Trial:
                 collection.drop()
                 collection.named(f"{collection.name}Copy").drop()
 
+    def repairs(self):
+        """A backup through a node that is up to date makes the server repair the stale one. That must damage nothing."""
+        collections = self.collections()
+        self.make_stale(collections)
+        for collection in collections:
+            result, path = self.backup(1, collection, "new")
+            damaged = sum(value == -1 for node in NODES for value in collection.replica(node).values())
+            if damaged:
+                self.judge("repairs", collection, (0, result[1]), f"{damaged} damaged objects")
+            else:
+                self.judge("repairs", collection, result, differences(self.archived(path), collection.ledger))
+            collection.drop()
+
     def stale_backup(self, collection):
         result, path = self.backup(STALE, collection, "new", "--verify")
         return result, differences(self.archived(path), collection.ledger)
@@ -337,7 +350,7 @@ class Trial:
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("scenarios", nargs="+", choices=("stale", "restore", "writers", "moves"))
+    parser.add_argument("scenarios", nargs="+", choices=("stale", "repairs", "restore", "writers", "moves"))
     parser.add_argument("--server", required=True, help="the binary of Weaviate")
     parser.add_argument("--program", required=True, help="the binary of elysiactl")
     parser.add_argument("--first-port", type=int, default=22000, help="the first of 50 free ports")
