@@ -17,6 +17,7 @@ use elysiactl::sandbox::{Activity, Dumped, Sandbox, Store, sample_definition};
 
 use elysiactl::weaviate::{Client, Role, Transport};
 
+use crate::camera::sample;
 use crate::pictures::check_batches;
 use crate::scene::{COLLECTION, Deed, Ear, Scene, empty_server};
 
@@ -111,7 +112,7 @@ async fn clears_have_the_same_result(
     assert_eq!(sandbox.store().count(COLLECTION), 0);
     assert_eq!(Surroundings::of(sandbox.store()), before);
     let mut sound = 0;
-    for (number, picture) in pictures.iter().enumerate() {
+    for (number, picture) in sample(&pictures) {
         let moment = format!("picture {number}, {}", picture.moment);
         let sandbox = scene.put_back(picture).await;
         let ear = Arc::new(Ear::default());

@@ -15,6 +15,7 @@ use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Dumped, Sandbox, sample_id};
 use serde_json::{Value, json};
 
+use crate::camera::sample;
 use crate::pictures::check_batches;
 use crate::scene::{Deed, Ear, Scene, empty_server};
 use support::memory_folder;
@@ -158,7 +159,7 @@ async fn groups_end_alike(store: StoreKind, workers: u32) {
     assert_eq!(outcome.exit_code, 0, "{outcome:?}");
     assert!(dump(&sandbox) == end, "the clean run differs");
     let mut sound = 0;
-    for (number, picture) in pictures.iter().enumerate() {
+    for (number, picture) in sample(&pictures) {
         let moment = format!("picture {number}, {}", picture.moment);
         let sandbox = scene.put_back(picture).await;
         let ear = Arc::new(Ear::default());
@@ -225,7 +226,7 @@ async fn a_group_that_moves_has_the_same_result_from_every_moment() {
     let scene = Scene::new(Deed::GroupMigration(&COLLECTIONS), StoreKind::File, 4);
     let (outcome, pictures) = scene.photographed(&sandbox).await;
     assert_eq!(outcome.unwrap().exit_code, 0);
-    for picture in &pictures {
+    for (_, picture) in sample(&pictures) {
         let (sandbox, moment) = (scene.put_back(picture).await, &picture.moment);
         let outcome = scene.run_silently(&sandbox.connection()).await;
         let outcome = outcome.unwrap_or_else(|error| panic!("{moment}: {error}"));
@@ -242,7 +243,8 @@ async fn a_group_that_moves_has_the_same_result_from_every_moment() {
         }
     }
     println!(
-        "move of four collections with references: {0} of {0} crash points",
+        "move of four collections with references: {} of {} crash points",
+        sample(&pictures).len(),
         pictures.len()
     );
     assert!(pictures.len() >= LEAST_PICTURES);

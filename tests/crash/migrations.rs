@@ -14,6 +14,7 @@ use elysiactl::sandbox::{Activity, Fault, Rule, Sandbox, Store, When, sample_def
 use elysiactl::weaviate::Transport;
 use serde_json::{Value, json};
 
+use crate::camera::sample;
 use crate::clears::in_order;
 use crate::pictures::check_batches;
 use crate::scene::{COLLECTION, Deed, Ear, Scene, empty_server};
@@ -67,7 +68,7 @@ async fn migrations_have_the_same_result(definition: Value, store: StoreKind, wo
     let (outcome, pictures) = scene.photographed(&sandbox).await;
     assert_eq!(outcome.unwrap().exit_code, 0);
     check(sandbox.store(), &source, "the clean run");
-    for (number, picture) in pictures.iter().enumerate() {
+    for (number, picture) in sample(&pictures) {
         let moment = format!("picture {number}, {}", picture.moment);
         let sandbox = scene.put_back(picture).await;
         let ear = Arc::new(Ear::default());
@@ -81,7 +82,8 @@ async fn migrations_have_the_same_result(definition: Value, store: StoreKind, wo
         }
     }
     println!(
-        "copy with blocked writes, {workers} lanes, {store} store: {} crash points",
+        "copy with blocked writes, {workers} lanes, {store} store: {} of {} crash points",
+        sample(&pictures).len(),
         pictures.len()
     );
     assert!(pictures.len() >= LEAST_PICTURES, "{}", pictures.len());

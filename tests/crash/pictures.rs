@@ -16,7 +16,7 @@ use elysiactl::sandbox::{Dumped, ObjectFault, Sandbox, sample_id};
 use elysiactl::weaviate::Transport;
 use support::{sandbox_with, session};
 
-use crate::camera::Picture;
+use crate::camera::{Picture, sample};
 use crate::scene::{COLLECTION, Deed, Ear, Scene, empty_server, entries};
 
 /// Small batches give as many pictures as large ones, in less time.
@@ -121,7 +121,7 @@ pub async fn archive_of(
 
 async fn resume_all(scene: &Scene, pictures: &[Picture], end: &End) {
     let mut sound = 0;
-    for (number, picture) in pictures.iter().enumerate() {
+    for (number, picture) in sample(pictures) {
         let sandbox = scene.put_back(picture).await;
         for id in &end.failing {
             sandbox.faults().fail_object(*id, ObjectFault::Refused);

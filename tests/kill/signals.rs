@@ -89,7 +89,10 @@ fn the_first_signal_waits_for_running_requests_and_names_the_command_that_resume
             );
             assert_eq!(
                 last[2],
-                format!("  hint: to continue, run `elysiactl jobs resume {job}`")
+                format!(
+                    "  hint: to continue, run `elysiactl jobs resume {job} --state-dir {}`",
+                    world.state_dir().display()
+                )
             );
             finish(&world, &hinted(&ended), &verb);
         }

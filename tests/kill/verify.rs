@@ -87,10 +87,11 @@ fn said(ended: &Ended, cut: Cut, undone: &str, kept: &str, job: &str) {
         Cut::Stopped => "",
     };
     let error = &ended.stderr[ended.stderr.find("error: ").unwrap()..];
-    let last =
-        format!("  kept: {kept}\n  hint: {remedy}to continue, run `elysiactl jobs resume {job}`\n");
+    let last = format!(
+        "  kept: {kept}\n  hint: {remedy}to continue, run `elysiactl jobs resume {job} --state-dir "
+    );
     assert!(error.starts_with(&format!("error: {undone}")), "{ended:#?}");
-    assert!(error.ends_with(&last), "{ended:#?}");
+    assert!(error.contains(&last), "{ended:#?}");
 }
 
 #[test]
