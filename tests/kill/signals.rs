@@ -260,3 +260,20 @@ fn a_signal_ends_the_wait_for_an_unavailable_server() {
     world.sandbox.faults().clear();
     finish(&world, &hinted(&ended), "col backup");
 }
+
+/// Looking for the archive has no grace period.
+#[test]
+fn a_restore_that_has_looked_for_its_archive_stops_once() {
+    let world = World::with(230);
+    world.run("col backup Article -o out").with(0);
+    let running = world.start_held(
+        "col restore --from out latest --name Copy --batch-size 40",
+        3,
+        BATCHES,
+    );
+    running.signal(Signal::TERM);
+    running.says("stopping");
+    world.sandbox.faults().clear();
+    let ended = running.wait().with(4);
+    assert_eq!(ended.stderr.matches(STOPPING).count(), 1, "{ended:#?}");
+}

@@ -28,6 +28,7 @@ use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -145,6 +146,7 @@ fn run_line(line: CommandLine, environment: Environment, resumed: Resumed) -> Ex
         environment,
         screen: screen.clone(),
         gave_up: Arc::default(),
+        sessions: Arc::default(),
         resumed,
     };
     let mut done = runtime
@@ -174,6 +176,8 @@ pub(super) struct Run {
     screen: Arc<Screen>,
     /// Notified at the end of the grace period after a signal.
     gave_up: Arc<Notify>,
+    /// The number of sessions so far. The last one decides how long the grace period is.
+    sessions: Arc<AtomicUsize>,
     resumed: Resumed,
 }
 
@@ -312,7 +316,9 @@ impl Run {
     }
 
     fn hear_signals(&self, stop: &Stop) -> Result<()> {
+        let number = self.sessions.fetch_add(1, Ordering::Relaxed) + 1;
         for (mut signals, second) in signals::stopping()? {
+            let sessions = self.sessions.clone();
             let (stop, screen, gave_up) = (stop.clone(), self.screen.clone(), self.gave_up.clone());
             tokio::spawn(async move {
                 while signals.recv().await.is_some() {
@@ -321,6 +327,9 @@ impl Run {
                         std::process::exit(i32::from(second.0));
                     }
                     stop.ask();
+                    if sessions.load(Ordering::Relaxed) != number {
+                        continue;
+                    }
                     screen.event(&Event::Stopping);
                     let (grace, gave_up) = (stop.grace() + AFTER_GRACE, gave_up.clone());
                     tokio::spawn(async move {
