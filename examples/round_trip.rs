@@ -1,6 +1,7 @@
 //! Backs up a collection and restores it under another name. An interrupted call continues when it is repeated.
 //!
 //! `cargo run --example round_trip -- http://localhost:8080 Article ./example`
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "it is a program")]
 
 use std::path::Path;
 use std::process::ExitCode;

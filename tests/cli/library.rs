@@ -12,7 +12,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 fn runner(world: &World) -> Runner {
-    Runner::new(world.state_dir(), Connection::to(&world.sandbox.url())).unwrap()
+    Runner::new(world.state_dir(), Connection::to(world.sandbox.url())).unwrap()
 }
 
 #[test]
