@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use serde_json::{Map, Value};
 
 use crate::error::{Error, Result};
 use crate::model::{CollectionName, Key};
@@ -50,6 +51,21 @@ impl Poll {
     pub fn newest(&self) -> Option<&Version> {
         let versions = self.answers.iter().filter_map(|(_, it)| it.as_ref());
         versions.max_by_key(|version| version.updated)
+    }
+
+    /// True if every node has the object with the same contents. A node skips a write that changes nothing, so their times
+    /// may differ for good.
+    pub fn has_equal_contents(&self) -> bool {
+        let contents = |version: &Option<Version>| {
+            let mut members: Map<String, Value> =
+                serde_json::from_slice(&version.as_ref()?.body).ok()?;
+            members.remove("creationTimeUnix");
+            members.remove("lastUpdateTimeUnix");
+            Some(members)
+        };
+        let mut all = self.answers.iter().map(|(_, version)| contents(version));
+        let first = all.next().flatten();
+        first.is_some() && all.all(|other| other == first)
     }
 
     /// A node that lacks the newest version.

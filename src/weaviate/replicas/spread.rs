@@ -33,6 +33,10 @@ pub(crate) enum Effect {
     Deleted,
 }
 
+fn is_aligned(poll: &Poll) -> bool {
+    poll.behind().is_none() || poll.has_equal_contents()
+}
+
 impl Client {
     /// Returns once every replica has the same version of these objects, or none has a deleted one. The keys must be
     /// sorted and of active tenants. Returns those that were written again, which changes their times. A node that is down
@@ -167,7 +171,7 @@ impl Client {
             return Ok(None);
         };
         match (effect, poll.newest()) {
-            (Effect::Written, Some(newest)) if poll.behind().is_some() => {
+            (Effect::Written, Some(newest)) if !is_aligned(&poll) => {
                 let batch = [&b"{\"objects\":["[..], &newest.body, b"]}"].concat();
                 self.store(Bytes::from(batch)).await?;
             }
@@ -178,7 +182,7 @@ impl Client {
         for _ in 0..POLLS {
             let poll = self.poll_all(collection, key).await?.unwrap_or_default();
             match effect {
-                Effect::Written if poll.behind().is_none() => return Ok(Some(key.clone())),
+                Effect::Written if is_aligned(&poll) => return Ok(Some(key.clone())),
                 Effect::Deleted if poll.newest().is_none() => return Ok(None),
                 _ => {}
             }
