@@ -6,7 +6,7 @@ use super::header::Header;
 use super::layout::document::{self, Document};
 use super::layout::folder::Folder;
 use super::layout::folder::manifest::read_head;
-use super::layout::foreign::{self, Reading};
+use super::layout::foreign::{self, Told};
 use super::layout::jsonl::JsonLines;
 use super::layout::parquet::Parquet;
 use super::layout::{Found, Layout, Location};
@@ -109,14 +109,14 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<Found>> {
 }
 
 /// Opens an archive of any layout.
-pub(super) fn open(at: &Location, reading: &Reading) -> Result<Found> {
+pub(super) fn open(at: &Location, told: &Told) -> Result<Found> {
     if is_export(at)? {
-        return foreign::open_document(at, reading);
+        return foreign::open_document(at, told);
     }
     if !at.storage.is_folder(&at.key)? {
         return match document::find(at)? {
             Some(found) => Ok(found),
-            None => foreign::open_document(at, reading),
+            None => foreign::open_document(at, told),
         };
     }
     match read_head(at) {
@@ -125,10 +125,7 @@ pub(super) fn open(at: &Location, reading: &Reading) -> Result<Found> {
             Kind::Difference,
             "`metadata.json` does not describe an archive",
         )),
-        Err(error) if error.kind() == Kind::NotFound => Err(Error::new(
-            Kind::Incompatible,
-            "the folder is not an archive: it has no `metadata.json`",
-        )),
+        Err(error) if error.kind() == Kind::NotFound => foreign::open_document(at, told),
         Err(error) => Err(error),
     }
 }

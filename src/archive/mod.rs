@@ -34,6 +34,7 @@ pub use formats::Format;
 pub use header::{Contents, Header, Options, VERSION};
 pub use layout::Sealed;
 pub use layout::document::stream::StreamedDocument;
+pub(crate) use layout::foreign::{ColumnOptions, Told, VectorType};
 pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
 pub use reseal::reseal;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::assurance::Assurance;
 use super::formats;
 use super::header::Header;
-use super::layout::foreign::{Foreign, Reading};
+use super::layout::foreign::{Foreign, Reading, Told};
 use super::layout::{Found, Layout, Location, Units};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
@@ -90,13 +90,23 @@ impl Archive {
 
     /// The same; a file of another program is read as the user says.
     pub fn open_as_told(path: &Path, policy: &Policy, reading: &Reading) -> Result<Self> {
+        Archive::open_with(path, policy, &reading.into())
+    }
+
+    /// The same, with everything that the user says.
+    pub(crate) fn open_with(path: &Path, policy: &Policy, told: &Told) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
-        Archive::find(storage, name, reading)
+        Archive::find(storage, name, told)
+    }
+
+    /// What becomes of each column of a file of another program, one line each.
+    pub(crate) fn columns(&self) -> &[String] {
+        self.0.units.columns()
     }
 
     /// A file of another program with other definitions and names than it was opened with. It is not read again.
-    pub(crate) fn defined_by(&self, reading: &Reading) -> Result<Self> {
-        match self.0.units.defined_by(reading) {
+    pub(crate) fn defined_by(&self, told: &Told) -> Result<Self> {
+        match self.0.units.defined_by(told) {
             Some(found) => Archive::of(&self.0.at, found),
             None => Ok(self.clone()),
         }
@@ -114,7 +124,7 @@ impl Archive {
 
     /// Opens and checks the archive `key` of a storage.
     pub fn open_in(storage: Arc<dyn Storage>, key: &str) -> Result<Self> {
-        Archive::find(storage, key, &Reading::default())
+        Archive::find(storage, key, &Told::default())
     }
 
     /// Opens the archive `key` if this program wrote and finished it; `None` for any other file or folder, which is not
@@ -128,7 +138,7 @@ impl Archive {
         }
     }
 
-    pub(super) fn find(storage: Arc<dyn Storage>, key: &str, reading: &Reading) -> Result<Self> {
+    pub(super) fn find(storage: Arc<dyn Storage>, key: &str, told: &Told) -> Result<Self> {
         let at = Location::new(&storage, key);
         if !storage.exists(key)? && !formats::is_export(&at)? {
             return Err(Error::new(
@@ -136,7 +146,7 @@ impl Archive {
                 format!("there is no archive `{}`", at.path().display()),
             ));
         }
-        Archive::of(&at, formats::open(&at, reading))
+        Archive::of(&at, formats::open(&at, told))
     }
 
     /// Opens and checks an archive whose layout is known.
@@ -166,6 +176,7 @@ impl Archive {
         });
         opened
             .map(|opened| Archive(Arc::new(opened)))
+            .map_err(|error| error.map_texts(shortened))
             .map_err(|error| error.within(format_args!("`{}`", at.path().display())))
     }
 
@@ -279,6 +290,14 @@ impl Archive {
     /// The path or address of the archive.
     pub fn path(&self) -> PathBuf {
         self.0.at.path()
+    }
+}
+
+/// A message may quote a file, whose values have any length.
+fn shortened(text: &str) -> String {
+    match text.char_indices().nth(3_000) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text.to_owned(),
     }
 }
 

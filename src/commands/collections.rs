@@ -10,6 +10,7 @@ use crate::archive::Archive;
 use crate::commands::lookup;
 use crate::commands::obligations::definition;
 use crate::commands::permissions;
+use crate::commands::target::bad_reference;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::model::{CollectionName, Definition, PropertyType, Tenant};
@@ -205,18 +206,97 @@ pub async fn show_collection(
     Ok(lookup::find(session, &client, name).await?.definition)
 }
 
-/// Creates a collection from a definition file or an archive.
+/// Creates a collection from a definition file or an archive. Without a `name`, all collections of the file are created,
+/// and the last one is returned.
 pub async fn create_collection(
     session: &Session,
     connection: &Connection,
     file: &Path,
     name: Option<CollectionName>,
 ) -> Result<Definition> {
-    let mut wanted = Definition::choose(definitions_in(session, file)?, name.as_ref())?;
-    if let Some(name) = &name {
-        wanted = with_name(&wanted, name)?;
+    let mut all = definitions_in(session, file)?;
+    if name.is_some() || all.len() < 2 {
+        let wanted = Definition::choose(all, name.as_ref())?;
+        all = vec![name.map_or(Ok(wanted.clone()), |name| with_name(&wanted, &name))?];
     }
-    create_defined(session, connection, wanted, Some(file)).await
+    let client = Client::new(connection, Role::Target)?;
+    let names: Vec<CollectionName> = all.iter().map(Definition::name).collect::<Result<_>>()?;
+    check_creatable(session, &client, &names, &all).await?;
+    // A reference to a collection that does not exist yet is added afterwards.
+    let (mut postponed, mut made) = (Vec::new(), Vec::new());
+    for (index, wanted) in all.iter().enumerate() {
+        let mut waiting = wanted.references()?;
+        waiting.retain(|it| {
+            it.targets()
+                .iter()
+                .any(|target| names[index + 1..].contains(target))
+        });
+        let mut value = wanted.value()?;
+        let first = match value["properties"].as_array_mut() {
+            Some(properties) if !waiting.is_empty() && !session.is_dry_run => {
+                let is_waiting =
+                    |property: &mut Value| waiting.iter().any(|it| property["name"] == *it.name);
+                postponed.extend(
+                    properties
+                        .extract_if(.., is_waiting)
+                        .map(|it| (&names[index], it)),
+                );
+                Definition::parse(value.to_string())?
+            }
+            _ => wanted.clone(),
+        };
+        made.push(create_defined(session, connection, first, Some(file)).await?);
+    }
+    let policy = session.context().policy;
+    for (name, property) in &postponed {
+        policy
+            .run("add a reference", || client.add_property(name, property))
+            .await?;
+    }
+    Definition::choose(made, names.last())
+}
+
+/// Refuses definitions of which the server would create only some.
+async fn check_creatable(
+    session: &Session,
+    client: &Client,
+    names: &[CollectionName],
+    all: &[Definition],
+) -> Result<()> {
+    let together: Vec<(&CollectionName, &Definition)> = names.iter().zip(all).collect();
+    for (name, definition) in &together {
+        if all.len() > 1 {
+            refuse_existing(session, client, name).await?;
+        }
+        let bad = bad_reference(session, client, definition, &together).await?;
+        if let Some(bad) = bad.filter(|bad| !bad.is_there) {
+            let (property, target) = (&bad.property, &bad.target);
+            let message = format!(
+                "property `{property}` of `{name}` refers to `{target}`, which is neither created with it nor on the server"
+            );
+            let hint =
+                format!("create `{target}` first, or create both from one file without --name");
+            return Err(Error::new(Kind::Incompatible, message)
+                .with_kept("nothing was created")
+                .with_hint(bad.meant_type().unwrap_or(hint)));
+        }
+    }
+    Ok(())
+}
+
+async fn refuse_existing(session: &Session, client: &Client, name: &CollectionName) -> Result<()> {
+    let policy = session.context().policy;
+    match policy
+        .run("find the collection", || client.collection(name))
+        .await?
+    {
+        Collection::Missing => Ok(()),
+        _ => Err(Error::new(
+            Kind::TargetRefused,
+            format!("collection `{name}` already exists"),
+        )
+        .with_hint("pass --name <NEW> to create it under another name")),
+    }
 }
 
 /// Creates a collection with this definition. The plan names its `file`, if it has one.
@@ -237,18 +317,7 @@ pub(crate) async fn create_defined(
     lookup::describe_definition(&mut plan, &wanted);
     session.show_plan(&plan);
     let policy = session.context().policy;
-    if !matches!(
-        policy
-            .run("find the collection", || client.collection(&name))
-            .await?,
-        Collection::Missing
-    ) {
-        return Err(Error::new(
-            Kind::TargetRefused,
-            format!("collection `{name}` already exists"),
-        )
-        .with_hint("pass --name <NEW> to create it under another name"));
-    }
+    refuse_existing(session, &client, &name).await?;
     if session.is_dry_run {
         return Ok(wanted);
     }
@@ -323,5 +392,7 @@ fn read_small(file: &Path) -> Result<Option<String>> {
     let mut input = input.take(LARGEST_DEFINITION + 1);
     input.read_to_end(&mut text).doing(doing)?;
     let is_small = text.len() as u64 <= LARGEST_DEFINITION;
-    Ok(String::from_utf8(text).ok().filter(|_| is_small))
+    Ok(is_small
+        .then(|| crate::storage::decode_text(&text))
+        .flatten())
 }

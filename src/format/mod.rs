@@ -26,6 +26,7 @@ pub use line::{Framing, LineWriter, Vectors};
 pub use object_diff::{ContentCollector, ObjectContent, Part};
 pub use read::{LineSplitter, Lines, MAX_LINE, Record};
 pub use scan::Scanner;
+pub(crate) use scan::unreadable_text;
 pub use tally::{Digest, Tallies};
 pub use vector::{write_base64_vector, write_decimal_vector};
 

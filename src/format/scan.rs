@@ -9,6 +9,9 @@ use super::damaged;
 use super::read::MAX_LINE;
 use crate::error::{Error, Kind, Result};
 
+/// The maximum number of blanks between two values.
+const MAX_BLANKS: u64 = 16 << 20;
+
 /// Reads a JSON document value by value.
 pub struct Scanner<R> {
     input: R,
@@ -65,14 +68,22 @@ impl<R: Read> Scanner<R> {
                     return Ok(());
                 }
                 Err(cause) if cause.kind() == std::io::ErrorKind::Interrupted => {}
-                Err(cause) => return Err(unreadable(cause, self.before)),
+                Err(cause) => return Err(unreadable_text(cause, self.before)),
             }
         }
     }
 
     /// The next byte that is not white space, without consuming it.
     pub fn peek_token(&mut self) -> Result<Option<u8>> {
+        let start = self.position();
         while let Some(byte) = self.peek()? {
+            if self.at == 0 && self.before - start > MAX_BLANKS {
+                let message = format!(
+                    "more than {} MiB of blanks follow byte {start}",
+                    MAX_BLANKS >> 20
+                );
+                return Err(Error::new(Kind::Incompatible, message));
+            }
             if !matches!(byte, b' ' | b'\n' | b'\r' | b'\t') {
                 return Ok(Some(byte));
             }
@@ -146,10 +157,10 @@ impl<R: Read> Scanner<R> {
             let taken = found.unwrap_or(rest.len());
             out.extend_from_slice(&rest[..taken]);
             self.at += taken;
+            self.check_length(out)?;
             if found.is_some() {
                 break;
             }
-            self.check_length(out)?;
         }
         Ok(())
     }
@@ -202,7 +213,8 @@ impl<R: Read> Scanner<R> {
     }
 }
 
-fn unreadable(cause: std::io::Error, at: u64) -> Error {
+/// The error for text that cannot be read or decoded after `at` bytes.
+pub(crate) fn unreadable_text(cause: std::io::Error, at: u64) -> Error {
     let is_damage = matches!(
         cause.kind(),
         std::io::ErrorKind::UnexpectedEof

@@ -77,6 +77,11 @@ fn translate(property: &mut Map<String, Value>, notes: &mut Vec<String>) {
         ));
         property.remove("tokenization");
     }
+    if property.remove("cardinality").is_some() {
+        notes.push(format!(
+            "property `{stored}` has no `cardinality`: servers no longer know it"
+        ));
+    }
     if let Some(index) = property.remove("indexInverted") {
         notes.push(format!(
             "property `{stored}` has `indexFilterable` and `indexSearchable` instead of `indexInverted`"

@@ -38,6 +38,16 @@ pub enum DataType {
 }
 
 impl DataType {
+    /// A hint if the collection that a property refers to is a data type with a capital letter.
+    pub(crate) fn meant_by(target: &CollectionName) -> Option<String> {
+        let typed = target.as_str();
+        let mut spellings = [typed.to_lowercase(), super::stored_name(typed)].into_iter();
+        let meant = spellings.find(|name| !matches!(DataType::parse(name), DataType::Other(_)))?;
+        Some(format!(
+            "`{typed}` is not a data type; did you mean `{meant}`?"
+        ))
+    }
+
     /// Parses the name of a type, without the `[]` of a list.
     fn parse(name: &str) -> Self {
         match name {

@@ -178,10 +178,48 @@ pub fn read_small(path: &Path) -> std::io::Result<Vec<u8>> {
     }
 }
 
-/// Like [`read_small`], for UTF-8 text.
+/// Like [`read_small`], for text as editors save it: UTF-8, or UTF-16 with a byte order mark. The result has no such
+/// mark, and its lines end with a line feed.
 pub fn read_small_text(path: &Path) -> std::io::Result<String> {
-    String::from_utf8(read_small(path)?)
-        .map_err(|_| std::io::Error::new(std::io::ErrorKind::InvalidData, "it is not UTF-8"))
+    decode_text(&read_small(path)?)
+        .ok_or_else(|| std::io::Error::new(std::io::ErrorKind::InvalidData, "it is not UTF-8"))
+}
+
+/// The lines of a file of any length. Only a small one may be UTF-16 or have lines that end with a carriage return.
+pub(crate) fn text_lines(
+    path: &Path,
+) -> std::io::Result<std::io::Lines<impl std::io::BufRead + use<>>> {
+    let (mut file, mut start) = (std::fs::File::open(path)?, Vec::new());
+    let is_whole =
+        file.by_ref().take(LONGEST_TEXT).read_to_end(&mut start)? < LONGEST_TEXT as usize;
+    if let Some(text) = is_whole.then(|| decode_text(&start)).flatten() {
+        start = text.into_bytes();
+    } else if start.starts_with("\u{feff}".as_bytes()) {
+        start.drain(..3);
+    }
+    let rest = file.take(if is_whole { 0 } else { u64::MAX });
+    let text = std::io::BufReader::new(std::io::Cursor::new(start).chain(rest));
+    Ok(std::io::BufRead::lines(text))
+}
+
+/// The text of a small file, as [`read_small_text`] returns it; `None` if the bytes are no text.
+pub(crate) fn decode_text(bytes: &[u8]) -> Option<String> {
+    let wide = |unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks();
+        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+    };
+    let text = match bytes {
+        [0xff, 0xfe, ..] => wide(u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] => wide(u16::from_be_bytes)?,
+        // UTF-16 without a mark would pass for UTF-8.
+        [1..=255, 0, 1..=255, 0, ..] | [0, 1..=255, 0, 1..=255, ..] => return None,
+        _ => std::str::from_utf8(bytes).ok()?.to_owned(),
+    };
+    let text = text
+        .trim_start_matches('\u{feff}')
+        .trim_end_matches('\u{1a}');
+    Some(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 /// Reads a [`Handle`] as a stream from its start.

@@ -171,6 +171,14 @@ const RESTORE: &[Case] = &[
             "--vector-column embedding",
         ],
     ),
+    (
+        "dump.jsonl --name New --schema shop.json --tenant-for-all one",
+        &[
+            "--properties-from payload",
+            "--column name=title",
+            "--vector-type i8",
+        ],
+    ),
 ];
 
 const COPY: &[Case] = &[
@@ -424,6 +432,10 @@ impl<'a> Stage<'a> {
         let flat = (0..20).map(|number| {
             json!({"key": number.to_string(), "title": "a", "published": "2020-01-02", "embedding": [1, number]}).to_string() + "\n"
         });
+        let dump = ids.iter().map(|id| {
+            json!({"id": id, "payload": {"name": "a"}, "vector": "AQIDBA=="}).to_string() + "\n"
+        });
+        let dump: String = dump.collect();
         let profile = format!("[profile.other]\nurl = \"{}\"\n", world.sandbox.url());
         for folder in ["config/elysiactl", "elsewhere"] {
             std::fs::create_dir_all(world.at(folder)).unwrap();
@@ -435,6 +447,7 @@ impl<'a> Stage<'a> {
             ("patch.json", json!({"description": "patched"}).to_string()),
             ("shop.json", shop().to_string()),
             ("flat.jsonl", flat.collect()),
+            ("dump.jsonl", dump),
             ("config/elysiactl/config.toml", profile),
         ] {
             std::fs::write(world.at(name), text).unwrap();

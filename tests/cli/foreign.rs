@@ -430,7 +430,7 @@ fn a_table_without_rows_or_with_numbers_that_do_not_fit_is_never_a_success() {
         ),
         (
             "id,title,n\n00000000-0000-4000-8000-000000000001,a,9007199254740993\n",
-            0,
+            14,
         ),
     ] {
         let world = empty();

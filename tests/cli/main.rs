@@ -40,4 +40,5 @@ mod report;
 mod resumes;
 mod selections;
 mod stale_moves;
+mod tables;
 mod terminal;

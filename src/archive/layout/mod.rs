@@ -205,8 +205,13 @@ pub(crate) trait Units: Send + Sync {
     fn check(&self, index: u64) -> Result<()>;
 
     /// A file of another program with the definitions and names of `reading`. It is not read again.
-    fn defined_by(&self, _: &foreign::Reading) -> Option<Result<Found>> {
+    fn defined_by(&self, _: &foreign::Told) -> Option<Result<Found>> {
         None
+    }
+
+    /// What becomes of each column of a file of another program, one line each.
+    fn columns(&self) -> &[String] {
+        &[]
     }
 
     /// Reads a unit. Returns an error before any object if it is damaged.

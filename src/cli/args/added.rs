@@ -10,6 +10,8 @@ use std::time::Duration;
 use clap::{Args, Command, CommandFactory, ValueEnum};
 
 use super::{Cli, values};
+use crate::archive::{ColumnOptions, VectorType};
+use crate::error::{Error, Kind, Result};
 
 type Augment = fn(Command) -> Command;
 
@@ -17,6 +19,7 @@ type Augment = fn(Command) -> Command;
 const GROUPS: &[(&str, &str, Augment)] = &[
     ("col", "backup", VectorFlags::augment_args),
     ("col", "create", DefinitionFlags::augment_args),
+    ("col", "restore", ColumnFlags::augment_args),
     ("jobs", "resume", JobsResumeFlags::augment_args),
     ("col", "backup", ReplicaFlags::augment_args),
     ("col", "restore", ReplicaFlags::augment_args),
@@ -88,6 +91,53 @@ pub(crate) enum ConsistencyLevel {
     Quorum,
     /// Like quorum, but exit with 3 without a proof
     All,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct ColumnFlags {
+    /// Read the column FROM as the property or vector TO, or as id or tenant; FROM= leaves it out
+    #[arg(
+        long = "column",
+        value_name = "FROM=TO",
+        conflicts_with = "retry_rejects"
+    )]
+    column: Vec<String>,
+    /// The member that holds the properties, such as payload, metadata or _source [default: properties]
+    #[arg(long, value_name = "MEMBER", conflicts_with = "retry_rejects")]
+    properties_from: Option<String>,
+    /// The type of the numbers in vectors that are stored as bytes [default: f32]
+    #[arg(long, value_name = "TYPE", value_parser = ["f16", "bf16", "f32", "f64", "i8"], conflicts_with = "retry_rejects")]
+    vector_type: Option<String>,
+}
+
+impl ColumnFlags {
+    pub fn options(self) -> Result<ColumnOptions> {
+        let mut renames = std::collections::BTreeMap::new();
+        for pair in &self.column {
+            let wrong = |what: &str| Error::new(Kind::Usage, format!("--column: `{pair}` {what}"));
+            let (from, to) = pair
+                .rsplit_once('=')
+                .ok_or_else(|| wrong("is not FROM=TO"))?;
+            if renames
+                .insert(from.to_owned(), to.trim().to_owned())
+                .is_some()
+            {
+                return Err(wrong("names a column for the second time"));
+            }
+        }
+        let vector_type = self.vector_type.map(|name| match name.as_str() {
+            "f16" => VectorType::F16,
+            "bf16" => VectorType::Bf16,
+            "f64" => VectorType::F64,
+            "i8" => VectorType::I8,
+            _ => VectorType::F32,
+        });
+        Ok(ColumnOptions {
+            renames,
+            properties_from: self.properties_from,
+            vector_type,
+        })
+    }
 }
 
 /// The program's command with all added flags.

@@ -108,7 +108,6 @@ fn split(words: &[OsString]) -> (Option<PathBuf>, Vec<OsString>) {
 /// The variables in the text, or the number of the first wrong line. Values are taken as they are: no variable in them
 /// is expanded, because a key may contain `$`.
 fn parse(text: &str) -> std::result::Result<Vec<(String, String)>, usize> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut variables = Vec::new();
     for (number, line) in text.lines().enumerate() {
         let line = line.trim();
@@ -122,14 +121,35 @@ fn parse(text: &str) -> std::result::Result<Vec<(String, String)>, usize> {
         if name.is_empty() || !name.chars().all(is_part) || value.contains('\0') {
             return Err(number + 1);
         }
-        variables.push((name.to_owned(), unquoted(value.trim()).to_owned()));
+        variables.push((name.to_owned(), value_in(value).to_owned()));
     }
     Ok(variables)
 }
 
-fn unquoted(value: &str) -> &str {
-    let inner = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
-    inner('"').or_else(|| inner('\'')).unwrap_or(value)
+/// The value without its quotes and without a comment, which starts with a `#` after a blank or a closing quote.
+fn value_in(text: &str) -> &str {
+    let value = text.trim();
+    let inner = |quote: char| {
+        let rest = value.strip_prefix(quote)?;
+        let is_last = |end: &usize| {
+            matches!(
+                rest[end + 1..].trim_start().chars().next(),
+                None | Some('#')
+            )
+        };
+        let end = rest
+            .match_indices(quote)
+            .map(|(end, _)| end)
+            .find(is_last)?;
+        Some(&rest[..end])
+    };
+    let comment = [" #", "\t#"]
+        .iter()
+        .filter_map(|start| text.find(start))
+        .min();
+    inner('"')
+        .or_else(|| inner('\''))
+        .unwrap_or(text[..comment.unwrap_or(text.len())].trim())
 }
 
 #[cfg(test)]
@@ -163,8 +183,7 @@ mod tests {
 
     #[test]
     fn comments_quotes_and_windows_files_are_understood_and_nothing_is_expanded() {
-        let text =
-            "\u{feff}# a comment\r\n\r\nexport A = \"x y\"\r\nB='$A'\r\nC=a#b=c\r\nD=\r\nE=\"\r\n";
+        let text = "# a comment\r\n\r\nexport A = \"x y\"\r\nB='$A'\r\nC=a#b=c\r\nD=\r\nE=\"\r\n";
         let found = parse(text).unwrap();
         let found: Vec<(&str, &str)> = found.iter().map(|(a, b)| (&**a, &**b)).collect();
         let expected = [

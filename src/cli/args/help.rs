@@ -47,7 +47,7 @@ const GROUPS: [(&str, &str); 14] = [
     ),
     (
         "Files of other programs",
-        "flat derive-ids tenant-for-all coerce-dates id-column vector-column",
+        "flat derive-ids tenant-for-all coerce-dates id-column vector-column column properties-from vector-type",
     ),
     ("Several collections", "parallel-collections fail-fast"),
     ("Resume", "resume restart resume-within moved"),

@@ -1,7 +1,6 @@
 //! Flags that select a part of a collection or of an archive.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::path::Path;
 
 use clap::Args;
 
@@ -9,6 +8,7 @@ use super::values;
 use crate::commands::Subset;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::model::{Filter, IdSet, ObjectId};
+use crate::storage::text_lines;
 
 /// Selects objects.
 #[derive(Args, Clone, Debug, Default)]
@@ -109,8 +109,8 @@ impl SubsetArgs {
 fn read_ids(file: &str, ids: &mut Vec<ObjectId>) -> Result<()> {
     let read = || format!("cannot read the list `{file}`");
     let usage = |error: Error| error.with_kind(Kind::Usage);
-    let opened = File::open(file).doing(read).map_err(usage)?;
-    for (number, line) in (1..).zip(BufReader::new(opened).lines()) {
+    let lines = text_lines(Path::new(file)).doing(read).map_err(usage)?;
+    for (number, line) in (1..).zip(lines) {
         let line = line.doing(read).map_err(usage)?;
         let word = line.split('#').next().unwrap_or_default().trim();
         if !word.is_empty() {

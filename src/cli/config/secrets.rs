@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::storage::read_small;
+use crate::storage::{decode_text, read_small};
 use crate::weaviate::{usable_header_value, usable_key};
 
 /// Where the key or token for the `Authorization` header comes from.
@@ -115,8 +115,21 @@ fn read_key(path: &Path, what: &str) -> Result<SecretString> {
     )
 }
 
+/// The secret in a file, without the empty lines and comments around it.
 fn read_file(path: &Path, what: &str) -> Result<Vec<u8>> {
+    let without_others = |bytes: Vec<u8>| {
+        let Some(text) = decode_text(&bytes) else {
+            return bytes;
+        };
+        let mut lines: Vec<&str> = text.lines().filter(|it| !it.trim().is_empty()).collect();
+        // A secret that is alone in its file may start with `#`.
+        if lines.len() > 1 {
+            lines.retain(|line| !line.starts_with('#'));
+        }
+        lines.join("\n").into_bytes()
+    };
     read_small(path)
+        .map(without_others)
         .doing(|| format!("cannot read the {what} from `{}`", path.display()))
         .map_err(|error| error.with_kind(Kind::Usage))
 }

@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
+use super::super::args::added::ColumnFlags;
 use super::super::args::restore::RestoreArgs;
 use super::super::config::Purpose;
 use super::super::protect::refuse_protected;
 use super::request::Connections;
 use super::{Done, Run, jobs};
 use crate::api::{Limits, Request, RestoreOptions};
-use crate::archive::{Archive, Reading};
+use crate::archive::{Archive, ColumnOptions, Reading};
 use crate::commands::request::LeftOut;
 use crate::commands::{self, Reshape, RestoreOperation, Session};
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames};
-use crate::storage::{hurried, read_small};
+use crate::storage::{hurried, read_small_text};
 use crate::weaviate::with_names;
 
 /// Restores archives, or the one on standard input.
@@ -55,9 +56,10 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         files.extend(Archive::all_at(Path::new(file), &hurried())?);
     }
     check_one_name(args, &files)?;
+    let columns = run.line.added::<ColumnFlags>()?.options()?;
     for file in &files {
         let file = &file.display().to_string();
-        match options(&session, args, file, &ends.main.protect) {
+        match options(&session, args, &columns, file, &ends.main.protect) {
             Ok((name, request)) => {
                 archived.push(name);
                 requests.push(request);
@@ -119,6 +121,7 @@ async fn with_paths(run: &Run, args: &RestoreArgs) -> Result<RestoreArgs> {
 fn options(
     session: &Session,
     args: &RestoreArgs,
+    columns: &ColumnOptions,
     file: &str,
     protect: &[String],
 ) -> Result<(CollectionName, RestoreOptions)> {
@@ -126,8 +129,14 @@ fn options(
         Some(file) => commands::definitions_in(session, file)?,
         None => Vec::new(),
     };
-    let reading = reading(args, definitions.clone())?;
-    let archive = Archive::open_as_told(Path::new(file), &session.context().policy, &reading)?;
+    let mut request = RestoreOptions {
+        reading: reading(args, definitions.clone())?,
+        columns: columns.clone(),
+        subset: args.subset.subset(),
+        reshape: reshape(args)?,
+        ..RestoreOptions::new(file)
+    };
+    let archive = Archive::open_with(Path::new(file), &session.context().policy, &request.told())?;
     let archived = archive.header().collection.clone();
     let schema =
         (!definitions.is_empty()).then(|| Definition::choose(definitions, Some(&archived)));
@@ -140,7 +149,7 @@ fn options(
             "--schema cannot be used with --merge: the archive has a definition of its own",
         ));
     }
-    if archive.is_ours() && !reading.is_plain() {
+    if archive.is_ours() && !(request.reading.is_plain() && *columns == ColumnOptions::default()) {
         return Err(Error::new(
             Kind::Usage,
             format!(
@@ -152,6 +161,7 @@ fn options(
     if args.merge {
         refuse_protected(name.as_ref().unwrap_or(&archived).as_str(), protect)?;
     }
+    request.reshape.schema = schema.transpose()?;
     let request = RestoreOptions {
         name,
         skip_data: args.skip_data,
@@ -160,14 +170,11 @@ fn options(
         skip_references: args.skip_references,
         revectorize: args.revectorize,
         tenants: args.tenants.clone(),
-        subset: args.subset.subset(),
         merge: args.merge,
         on_conflict: args.on_conflict.into(),
         force_schema: args.force_schema,
-        reshape: reshape(args, schema.transpose()?)?,
-        reading,
         opened: Some(archive),
-        ..RestoreOptions::new(file)
+        ..request
     };
     Ok((archived, request))
 }
@@ -245,9 +252,9 @@ fn reading(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> 
 }
 
 /// The requested changes of the archived definition.
-fn reshape(args: &RestoreArgs, schema: Option<Definition>) -> Result<Reshape> {
+fn reshape(args: &RestoreArgs) -> Result<Reshape> {
     Ok(Reshape {
-        schema,
+        schema: None,
         without_vectorizers: args.vectorizer.is_some(),
         patch: args.schema_patch.as_deref().map(read_patch).transpose()?,
         replication_factor: args.replication_factor.map(NonZeroU32::get),
@@ -256,8 +263,8 @@ fn reshape(args: &RestoreArgs, schema: Option<Definition>) -> Result<Reshape> {
 }
 
 pub(super) fn read_patch(file: &Path) -> Result<serde_json::Value> {
-    let text = read_small(file).doing(|| format!("cannot read `{}`", file.display()))?;
-    let patch: serde_json::Value = serde_json::from_slice(&text).map_err(|cause| {
+    let text = read_small_text(file).doing(|| format!("cannot read `{}`", file.display()))?;
+    let patch: serde_json::Value = serde_json::from_str(&text).map_err(|cause| {
         Error::new(Kind::Usage, format!("`{}` is not JSON", file.display())).with_cause(cause)
     })?;
     if !patch.is_object() {

@@ -302,6 +302,12 @@ impl Looked {
         if !matches!(self.there, Collection::Found(_)) {
             check_modules(session, target, definition, Words::COPY).await?;
         }
+        if definition.has_tenants()? && self.seen.chosen.contains(&Tenant::NONE) {
+            let (source, name) = (&request.collection, &request.name);
+            let message =
+                format!("`{name}` would have tenants, but the objects of `{source}` have none");
+            return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was written"));
+        }
         if definition.has_tenants()? {
             let (name, tenants) = (&request.name, &request.tenants);
             lookup::check_sees_all_tenants(session, target, name, tenants).await?;

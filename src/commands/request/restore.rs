@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::{Archive, Reading};
+use crate::archive::{Archive, ColumnOptions, Reading, Told};
 use crate::commands::subset::Subset;
 use crate::commands::target::Reshape;
 use crate::job::{ConflictPolicy, JobId};
@@ -44,6 +44,9 @@ pub struct RestoreOptions {
     /// How to read a file that another program wrote.
     #[serde(with = "whole_reading")]
     pub reading: Reading,
+    /// What its columns are.
+    #[serde(default)]
+    pub(crate) columns: ColumnOptions,
     /// Send only these rejected objects of an earlier job.
     #[serde(skip)]
     pub(crate) retry: Option<Retry>,
@@ -70,8 +73,20 @@ impl RestoreOptions {
             force_schema: false,
             reshape: Reshape::default(),
             reading: Reading::default(),
+            columns: ColumnOptions::default(),
             retry: None,
             opened: None,
+        }
+    }
+
+    /// Everything that says how a file of another program is read.
+    pub(crate) fn told(&self) -> Told {
+        let patch = self.reshape.patch.as_ref();
+        Told {
+            reading: self.reading.clone(),
+            columns: self.columns.clone(),
+            selected: self.subset.properties.clone(),
+            patched: patch.and_then(|patch| patch.get("properties")).cloned(),
         }
     }
 }

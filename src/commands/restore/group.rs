@@ -27,7 +27,7 @@ impl Group {
         for request in requests {
             let archive = match &request.opened {
                 Some(archive) => archive.clone(),
-                None => Archive::open_as_told(&request.archive, &policy, &request.reading)?,
+                None => Archive::open_with(&request.archive, &policy, &request.told())?,
             };
             let name = request.name_for(&archive);
             pairs.push((archive.header().collection.clone(), name.clone()));
@@ -104,11 +104,29 @@ pub(super) async fn check_references(session: &Session, group: &[Looked]) -> Res
         )
         .of_member(looked.member)
         .with_kept("nothing was written")
-        .with_hint(format!(
-            "restore the archive of `{target}` in the same command, or pass --skip-references"
-        )));
+        .with_hint(match bad.meant_type() {
+            Some(hint) => hint,
+            None => format!(
+                "restore the archive of `{target}` in the same command, or pass --skip-references{}",
+                without_target(definition, target)?
+            ),
+        }));
     }
     Ok(())
+}
+
+/// The end of a hint that keeps the references to other collections than `target`, if there are any.
+fn without_target(definition: &Definition, target: &CollectionName) -> Result<String> {
+    let mut kept = definition.properties()?;
+    kept.retain(|property| !property.targets().contains(target));
+    if !kept.iter().any(|property| property.is_reference()) {
+        return Ok(String::new());
+    }
+    let names: Vec<&str> = kept.iter().map(|property| property.name.as_str()).collect();
+    Ok(format!(
+        "; to leave out only the references to `{target}`, pass --property {}",
+        names.join(",")
+    ))
 }
 
 impl RestoreOperation<'_> {

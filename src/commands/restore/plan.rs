@@ -45,6 +45,9 @@ pub(super) fn plan_with(looked: &Looked, conflicts: &str, selected: Option<u64>)
         ),
     );
     plan.field("type", header.contents.name());
+    for column in archive.columns() {
+        plan.words("column", column);
+    }
     let subset = &request.subset;
     subset.describe(&mut plan, looked.expected(), selected);
     looked

@@ -1,6 +1,6 @@
 //! The archives of a restore, and what a later run of its job must match.
 
-use crate::archive::{Archive, Reading, Selection};
+use crate::archive::{Archive, ColumnOptions, Selection};
 use crate::commands::lookup;
 use crate::commands::request::{RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_tenants;
@@ -16,6 +16,8 @@ use crate::weaviate::Collection;
 const DEFINITION: &str = "definition";
 /// A setting of the identity: how files of other programs are read, as JSON.
 const READING: &str = "reading";
+/// A setting of the identity: what the user says about their columns, as JSON.
+const COLUMNS: &str = "columns";
 
 /// A setting of the identity, set if cross-references are left out.
 const REFERENCES: &str = "references";
@@ -49,11 +51,10 @@ impl Part {
                 .with_kept("nothing was written")
                 .with_hint("pass the definition with --schema <FILE>"));
         };
-        part.archive = self.archive.defined_by(&Reading {
-            definitions: vec![definition.clone()],
-            collections: vec![self.archive.header().collection.clone()],
-            ..request.reading.clone()
-        })?;
+        let mut told = request.told();
+        told.reading.definitions = vec![definition.clone()];
+        told.reading.collections = vec![self.archive.header().collection.clone()];
+        part.archive = self.archive.defined_by(&told)?;
         part.wanted.definition = definition.clone();
         Ok(part)
     }
@@ -82,6 +83,12 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
         let reading = serde_json::to_string(&request.reading)
             .map_err(|cause| Error::new(Kind::Failed, "cannot record the job").with_cause(cause))?;
         settings.push((READING.to_owned(), reading));
+    }
+    if request.columns != ColumnOptions::default() {
+        settings.push((
+            COLUMNS.to_owned(),
+            serde_json::json!(request.columns).to_string(),
+        ));
     }
     if request.skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));

@@ -56,7 +56,7 @@ pub(in crate::commands) fn for_rejects(
     let policy = session.context().policy;
     for request in requests {
         request.verify = false;
-        let opened = Archive::open_as_told(&request.archive, &policy, &request.reading);
+        let opened = Archive::open_with(&request.archive, &policy, &request.told());
         request.opened = Some(opened.map_err(|error| {
             match error.kind() {
                 Kind::NotFound => error

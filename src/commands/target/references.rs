@@ -3,7 +3,7 @@
 
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::model::{CollectionName, Definition};
+use crate::model::{CollectionName, DataType, Definition};
 use crate::weaviate::{Client, Collection};
 
 /// A property that the server would refuse.
@@ -12,6 +12,13 @@ pub(in crate::commands) struct BadReference {
     pub target: CollectionName,
     /// False if the target does not exist. Otherwise it has tenants, and the collection that refers to it has none.
     pub is_there: bool,
+}
+
+impl BadReference {
+    /// A hint if the missing collection is a data type with a capital letter.
+    pub fn meant_type(&self) -> Option<String> {
+        DataType::meant_by(&self.target).filter(|_| !self.is_there)
+    }
 }
 
 /// The first reference that the server would refuse. `others` are collections that the job creates.

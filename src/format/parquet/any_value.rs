@@ -10,14 +10,15 @@ use arrow_array::types::{
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::{DataType, TimeUnit};
 use base64_simd::STANDARD;
-use jiff::Timestamp;
+use jiff::SignedDuration;
+use jiff::civil::date;
 
 use super::show::checked;
 use super::unreadable;
 use crate::error::{Error, Kind, Result};
 use crate::model::write_json_string;
 
-const DAY: i128 = 86_400_000_000_000;
+pub(super) const DAY: i128 = 86_400_000_000_000;
 
 /// Appends the id in a row: text unchanged, 16 bytes as a UUID, a number as its digits.
 pub(super) fn write_id(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
@@ -37,7 +38,7 @@ pub(super) fn write_id(column: &ArrayRef, row: usize, out: &mut String) -> Resul
     Ok(())
 }
 
-fn binary(column: &ArrayRef, row: usize) -> Option<&[u8]> {
+pub(super) fn binary(column: &ArrayRef, row: usize) -> Option<&[u8]> {
     let fixed = column.as_fixed_size_binary_opt();
     let varied = column.as_binary_opt::<i32>();
     varied
@@ -100,6 +101,7 @@ pub(super) fn write_value(column: &ArrayRef, row: usize, out: &mut String) -> Re
             }
             out.push(']');
         }
+        DataType::Null => out.push_str("null"),
         DataType::Struct(_) => write_struct(column, row, out)?,
         other => return Err(unsupported(other)),
     }
@@ -132,7 +134,7 @@ fn write_decimal<T: DecimalType>(column: &ArrayRef, row: usize, out: &mut String
     out.push_str(&column.as_primitive::<T>().value_as_string(row));
 }
 
-fn nanoseconds(column: &ArrayRef, row: usize, unit: TimeUnit) -> Result<i128> {
+pub(super) fn nanoseconds(column: &ArrayRef, row: usize, unit: TimeUnit) -> Result<i128> {
     Ok(match unit {
         TimeUnit::Millisecond => {
             i128::from(column.as_primitive::<TimestampMillisecondType>().value(row)) * 1_000_000
@@ -147,9 +149,19 @@ fn nanoseconds(column: &ArrayRef, row: usize, unit: TimeUnit) -> Result<i128> {
     })
 }
 
-fn write_time(nanoseconds: i128, out: &mut String) -> Result<()> {
-    let time = Timestamp::from_nanosecond(nanoseconds).map_err(unreadable)?;
-    out.push_str(&format!("\"{time}\""));
+pub(super) fn write_time(nanoseconds: i128, out: &mut String) -> Result<()> {
+    const SECOND: i128 = 1_000_000_000;
+    // A `Timestamp` ends before the last day of 9999, which databases use for "no end".
+    let seconds = i64::try_from(nanoseconds / SECOND).ok();
+    let since = seconds.map(|seconds| SignedDuration::new(seconds, (nanoseconds % SECOND) as i32));
+    let time = since.and_then(|since| date(1970, 1, 1).at(0, 0, 0, 0).checked_add(since).ok());
+    let time = time.filter(|time| time.year() >= 0).ok_or_else(|| {
+        Error::new(
+            Kind::Incompatible,
+            "the date is not within the years 0 to 9999",
+        )
+    })?;
+    out.push_str(&format!("\"{time}Z\""));
     Ok(())
 }
 

@@ -3,19 +3,24 @@
 //! Two layouts are supported. In the server's own export, properties and named vectors are JSON text, and the file
 //! metadata names the collection and the tenant. In every other file, one column has the ids, an optional one has the
 //! vectors, and the others are properties. Null values are left out.
+//!
+//! A restore maps the columns of a table itself, and reads them as [cells](super::cells).
 
 use std::io::{BufReader, Read};
 use std::sync::Arc;
 
-use arrow_array::{Array, ArrayRef, RecordBatch};
+use arrow_array::{Array, ArrayRef};
 use bytes::Bytes;
+use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
-    ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
+    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader,
+    ParquetRecordBatchReaderBuilder,
 };
 use parquet::errors::ParquetError;
 use parquet::file::reader::{ChunkReader, Length};
 
 use super::any_value::{write_id, write_value, write_vector};
+use super::cells::{Cells, with_microseconds};
 use super::pages::CheckedPages;
 use super::read::{batch_rows, guarded};
 use super::show::checked;
@@ -58,8 +63,13 @@ pub struct ColumnNames {
 /// Reads the objects of a file in order.
 pub struct ForeignReader {
     batches: ParquetRecordBatchReader,
+    /// Reads the columns with INT96 times again, with nanoseconds; with the indexes of these columns.
+    fine: Option<(ParquetRecordBatchReader, Vec<usize>)>,
     roles: Vec<Role>,
-    current: Option<(RecordBatch, usize)>,
+    /// The columns of the batch that is read, its number of rows, and how many of them were read.
+    current: Vec<Cells>,
+    rows: usize,
+    done: usize,
     count: u64,
     collection: Option<String>,
     tenant: Option<String>,
@@ -72,6 +82,8 @@ enum Role {
     Id,
     Vector,
     Property(String),
+    /// A member of its own name.
+    Cell(String),
     /// A member with a time.
     Time(&'static str),
     /// All properties as JSON text.
@@ -83,11 +95,27 @@ enum Role {
 impl ForeignReader {
     /// Reads the footer of a file and determines the role of each column.
     pub fn open(input: impl Input, names: &ColumnNames) -> Result<Self> {
-        let input = CheckedPages(Chunks(Arc::new(input)));
+        ForeignReader::open_as(Arc::new(input), Some(names))
+    }
+
+    /// The same, but each column of a table becomes a member of the line.
+    pub(crate) fn open_table(input: impl Input) -> Result<Self> {
+        ForeignReader::open_as(Arc::new(input), None)
+    }
+
+    /// The names of these members.
+    pub(crate) fn cell_names(&self) -> impl Iterator<Item = &str> {
+        self.roles.iter().filter_map(|role| match role {
+            Role::Cell(name) => Some(name.as_str()),
+            _ => None,
+        })
+    }
+
+    fn open_as(input: Arc<dyn Input>, names: Option<&ColumnNames>) -> Result<Self> {
+        let input = || CheckedPages(Chunks(input.clone()));
         // Ignore the Arrow types that the writer recorded: they are variants of the types in the file.
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
-        let file =
-            guarded(|| ParquetRecordBatchReaderBuilder::try_new_with_options(input, options))?;
+        let file = guarded(|| ArrowReaderMetadata::load(&input(), options))?;
         let metadata = file.metadata().clone();
         let note = |key: &str| {
             let notes = metadata.file_metadata().key_value_metadata();
@@ -106,17 +134,50 @@ impl ForeignReader {
             .map(|field| field.name().as_str())
             .collect();
         let collection = note("collection").filter(|_| is_export(&columns));
-        let roles = match collection {
-            Some(_) => columns.iter().map(|name| export_role(name)).collect(),
-            None => roles(&columns, names)?,
+        let roles = match (&collection, names) {
+            (Some(_), _) => columns.iter().map(|name| export_role(name)).collect(),
+            (None, Some(names)) => roles(&columns, names)?,
+            (None, None) => columns
+                .iter()
+                .map(|name| Role::Cell((*name).to_owned()))
+                .collect(),
         };
         let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;
         let rows = batch_rows(&metadata, count, 0);
+        let builder = |file| {
+            ParquetRecordBatchReaderBuilder::new_with_metadata(input(), file).with_batch_size(rows)
+        };
+        let leaves = file.parquet_schema().columns().iter();
+        let mut is_int96 = leaves.map(|leaf| leaf.physical_type() == parquet::basic::Type::INT96);
+        let fields = file.schema().fields();
+        let coarse: Vec<_> = fields
+            .iter()
+            .map(|field| with_microseconds(field, &mut is_int96))
+            .collect();
+        let changed: Vec<usize> = (0..fields.len())
+            .filter(|at| fields[*at] != coarse[*at])
+            .collect();
+        let (file, fine) = match changed.is_empty() {
+            true => (file.clone(), None),
+            false => {
+                let mask = ProjectionMask::roots(file.parquet_schema(), changed.iter().copied());
+                let fine = guarded(|| builder(file.clone()).with_projection(mask).build())?;
+                let options = ArrowReaderOptions::new()
+                    .with_schema(Arc::new(arrow_schema::Schema::new(coarse)));
+                (
+                    guarded(|| ArrowReaderMetadata::try_new(metadata.clone(), options))?,
+                    Some((fine, changed)),
+                )
+            }
+        };
         Ok(ForeignReader {
             tenant: note("tenant").filter(|_| collection.is_some()),
-            batches: guarded(|| file.with_batch_size(rows).build())?,
+            batches: guarded(|| builder(file).build())?,
+            fine,
             roles,
-            current: None,
+            current: Vec::new(),
+            rows: 0,
+            done: 0,
             count,
             collection,
             line: Vec::new(),
@@ -135,12 +196,17 @@ impl ForeignReader {
 
     /// The next object as a JSON line; `None` at the end.
     pub fn next_line(&mut self) -> Result<Option<&str>> {
-        let Some((batch, row)) = self.next_row()? else {
+        let Some(row) = self.next_row()? else {
             return Ok(None);
         };
         self.line.clear();
-        let line = Line::of(&self.roles, batch.columns(), row)?;
-        line.write(&mut self.line, self.tenant.as_deref());
+        let line = Line::of(&self.roles, &self.current, row)?;
+        match self.roles.first() {
+            Some(Role::Cell(_)) => self
+                .line
+                .extend([b"{", line.properties.as_bytes(), b"}"].concat()),
+            _ => line.write(&mut self.line, self.tenant.as_deref()),
+        }
         std::str::from_utf8(&self.line)
             .map(Some)
             .map_err(unreadable)
@@ -154,21 +220,29 @@ impl ForeignReader {
         Ok(())
     }
 
-    fn next_row(&mut self) -> Result<Option<(RecordBatch, usize)>> {
-        loop {
-            match &mut self.current {
-                Some((batch, row)) if *row < batch.num_rows() => {
-                    *row += 1;
-                    return Ok(Some((batch.clone(), *row - 1)));
-                }
-                _ => {}
-            }
-            let batches = &mut self.batches;
-            let Some(batch) = guarded(|| batches.next().transpose())? else {
+    /// The index of the next row in the current batch.
+    fn next_row(&mut self) -> Result<Option<usize>> {
+        while self.done == self.rows {
+            let Some(batch) = guarded(|| self.batches.next().transpose())? else {
                 return Ok(None);
             };
-            self.current = Some((batch, 0));
+            let cells = |values: &ArrayRef| Cells {
+                values: values.clone(),
+                fine: None,
+            };
+            self.current = batch.columns().iter().map(cells).collect();
+            (self.rows, self.done) = (batch.num_rows(), 0);
+            if let Some((reader, indexes)) = &mut self.fine {
+                let fine =
+                    guarded(|| reader.next().transpose())?.filter(|it| it.num_rows() == self.rows);
+                let fine = fine.ok_or_else(|| unreadable("the columns differ in length"))?;
+                for (index, values) in indexes.iter().zip(fine.columns()) {
+                    self.current[*index].fine = Some(values.clone());
+                }
+            }
         }
+        self.done += 1;
+        Ok(Some(self.done - 1))
     }
 }
 
@@ -246,10 +320,10 @@ struct Line {
 }
 
 impl Line {
-    fn of(roles: &[Role], columns: &[ArrayRef], row: usize) -> Result<Self> {
+    fn of(roles: &[Role], columns: &[Cells], row: usize) -> Result<Self> {
         let mut line = Line::default();
         for (role, column) in roles.iter().zip(columns) {
-            if column.is_null(row) {
+            if column.values.is_null(row) {
                 continue;
             }
             let added = line.add(role, column, row);
@@ -258,7 +332,8 @@ impl Line {
         Ok(line)
     }
 
-    fn add(&mut self, role: &Role, column: &ArrayRef, row: usize) -> Result<()> {
+    fn add(&mut self, role: &Role, cells: &Cells, row: usize) -> Result<()> {
+        let column = &cells.values;
         // JSON text may be stored as text or as bytes, like an id.
         let text = || {
             let mut text = String::new();
@@ -267,9 +342,12 @@ impl Line {
         match role {
             Role::Id => write_id(column, row, &mut self.id)?,
             Role::Vector => write_vector(column, row, &mut self.vector)?,
-            Role::Property(name) => {
+            Role::Property(name) | Role::Cell(name) => {
                 let mut json = String::new();
-                write_value(column, row, &mut json)?;
+                match role {
+                    Role::Cell(_) => cells.write(row, &mut json),
+                    _ => write_value(column, row, &mut json)?,
+                }
                 if json != "null" {
                     push_member(&mut self.properties, name, &json);
                 }
@@ -316,7 +394,7 @@ impl std::fmt::Display for Role {
             Role::Vector => f.write_str("the vector"),
             Role::Vectors => f.write_str("the named vectors"),
             Role::Properties => f.write_str("the properties"),
-            Role::Property(name) => write!(f, "property `{name}`"),
+            Role::Property(name) | Role::Cell(name) => write!(f, "property `{name}`"),
             Role::Time(name) => write!(f, "`{name}`"),
         }
     }

@@ -17,6 +17,7 @@
 //! A [`ForeignReader`] reads files that other programs wrote.
 
 mod any_value;
+mod cells;
 mod columns;
 mod extra;
 mod file;
@@ -32,6 +33,7 @@ mod tests;
 mod vector_pages;
 mod write;
 
+pub(crate) use cells::Tagged;
 pub use columns::Columns;
 pub use foreign::{ColumnNames, ForeignReader, Input};
 pub use read::{PartReader, Rows};

@@ -6,15 +6,17 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use super::Reading;
-use super::dates;
+use super::cells::{Conversion, Origin};
+use super::mapping::{Columns, Context, Mapping, Target};
 use super::values::{
-    Line, Member, beginning, has_stored_names, is_client_metadata, is_map_of_vectors,
-    is_quoted_list, is_uuid, is_vector_column, key_alone, members_of, named, number, plain_text,
-    replace_bare_numbers, typed_cell, vector_refusal,
+    Line, MAX_COLUMNS, Member, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
+    number, replace_bare_numbers, too_many_columns, vector_refusal,
 };
 use crate::error::{Error, Kind, Result};
-use crate::model::{DataType, Definition, ObjectId, PropertyType, stored_name};
+use crate::model::{DataType, ObjectId};
+
+/// The maximum length of the name of a column, in bytes.
+const MAX_NAME: usize = 1_000;
 
 /// What a search says of an object beside its data.
 const OF_SEARCHES: [&str; 16] = [
@@ -37,12 +39,38 @@ const OF_SEARCHES: [&str; 16] = [
 ];
 
 /// An object of a file.
-#[derive(Clone, Copy)]
-pub(super) struct Raw<'a> {
+#[derive(Clone, Default)]
+pub(super) struct Row {
     /// JSON, as it stands there.
-    pub text: &'a str,
+    pub text: String,
     /// The name under which it stands, if its list is an object; that is its id.
-    pub name: Option<&'a str>,
+    pub name: String,
+    pub origin: Origin,
+    /// Its file, if a folder is read.
+    pub file: String,
+    /// Its line in a table of text, else its place among the objects, from 1.
+    pub number: u64,
+    /// Why it cannot be restored, if its reader knows that already.
+    pub fault: Option<String>,
+}
+
+impl Row {
+    /// Where a user finds it.
+    fn place(&self) -> String {
+        let word = match self.origin {
+            Origin::Text(_) => "line",
+            Origin::Parquet | Origin::Server => "row",
+            Origin::Json => "object",
+        };
+        match self.file.as_str() {
+            "" => format!("{word} {}", self.number),
+            file => format!("{word} {} of `{file}`", self.number),
+        }
+    }
+
+    fn refusal(&self, column: &str, reason: &str) -> String {
+        format!("{}, `{}`: {reason}", self.place(), beginning(column))
+    }
 }
 
 /// An object as a line of ours.
@@ -61,11 +89,9 @@ pub(super) struct Converted<'a> {
 
 /// Makes lines of objects.
 pub(super) struct Converter {
-    reading: Reading,
-    named_vectors: BTreeSet<String>,
-    dates: BTreeSet<String>,
-    /// The properties, if all values are text and become what the definition says.
-    pub types: Vec<PropertyType>,
+    pub mapping: Mapping,
+    /// False to leave all values as they are, as in a document that was ours.
+    pub converts: bool,
 }
 
 /// The members of an object by their meaning.
@@ -73,59 +99,56 @@ pub(super) struct Converter {
 struct Parts<'a> {
     id: Option<&'a str>,
     class: Option<&'a str>,
-    properties: Option<&'a str>,
     vector: Option<&'a str>,
+    /// The column that the vector comes from.
+    vector_column: Cow<'a, str>,
     vectors: Vec<Member<'a>>,
+    /// Cells whose text has vectors by name.
+    vector_cells: Vec<Member<'a>>,
     tenant: Option<&'a str>,
     created: Option<&'a str>,
     updated: Option<&'a str>,
-    others: Vec<Member<'a>>,
+    /// The member that holds the properties; a second one is reported.
+    holder: Option<&'a str>,
+    /// Each with the name of its property.
+    properties: Vec<(Member<'a>, String)>,
+    /// The first property that is not within `properties`.
+    flat: Option<String>,
     /// Members without a meaning, which are no properties either.
     unknown: Vec<Member<'a>>,
 }
 
 impl Converter {
-    /// For objects of a collection whose definition is known, or not yet.
-    pub fn new(reading: &Reading, definition: Option<&Definition>) -> Result<Self> {
-        let vectors = definition.map(Definition::vectors).transpose()?;
-        let properties = definition.map(Definition::properties).transpose()?;
-        let dates = properties.into_iter().flatten();
-        let dates = dates.filter(|property| property.data_type == DataType::Date);
-        Ok(Converter {
-            reading: reading.clone(),
-            named_vectors: vectors
-                .into_iter()
-                .flat_map(|vectors| vectors.named)
-                .collect(),
-            dates: dates.map(|property| property.name).collect(),
-            types: Vec::new(),
-        })
+    pub fn new(mapping: Mapping) -> Self {
+        Converter {
+            mapping,
+            converts: true,
+        }
     }
 
-    /// Makes a line of one object. Text that is no JSON object is an error.
-    pub fn convert<'a>(&self, raw: Raw<'a>) -> Result<Converted<'a>> {
-        let members = match members_of(raw.text) {
-            Ok(members) => members,
-            Err(error) => return self.without_bare_numbers(raw).ok_or(error),
+    /// Makes a line of one object, and adds its columns to `seen`. Text that is no JSON object is an error.
+    pub fn convert<'a>(&self, row: &'a Row, seen: Option<&mut Columns>) -> Result<Converted<'a>> {
+        let error = match members_of(&row.text) {
+            Ok(members) => return self.of_members(row, members, seen),
+            Err(error) => error,
         };
-        if self.is_plain(&members) {
-            return Ok(Converted {
-                line: Cow::Borrowed(raw.text),
-                refusal: None,
-                flat: None,
-                unknown: Vec::new(),
-                is_recognised: true,
-            });
-        }
-        self.rebuild(raw, members)
+        self.without_bare_numbers(row, seen).ok_or(error)
     }
 
     /// An object with `NaN` or `Infinity`, which are no JSON, cannot be restored; its key is read all the same.
-    fn without_bare_numbers<'a>(&self, raw: Raw<'_>) -> Option<Converted<'a>> {
-        let (text, found) = replace_bare_numbers(raw.text)?;
-        let members = members_of(&text).ok()?;
-        let raw = Raw { text: &text, ..raw };
-        let converted = self.rebuild(raw, members).ok()?;
+    fn without_bare_numbers<'a>(
+        &self,
+        row: &Row,
+        seen: Option<&mut Columns>,
+    ) -> Option<Converted<'a>> {
+        let (text, found) = replace_bare_numbers(&row.text)?;
+        let row = Row {
+            text,
+            ..row.clone()
+        };
+        let converted = self
+            .of_members(&row, members_of(&row.text).ok()?, seen)
+            .ok()?;
         Some(Converted {
             line: Cow::Owned(key_alone(&converted.line)?),
             refusal: Some(format!(
@@ -137,23 +160,21 @@ impl Converter {
         })
     }
 
-    /// True if the object is spelled as ours are.
+    /// True if the object is spelled as ours are, apart from its properties.
     fn is_plain(&self, members: &[Member<'_>]) -> bool {
         let has = |name: &str| members.iter().any(|(member, _)| member == name);
-        let changes_all = self.reading.coerce_dates && !self.dates.is_empty()
-            || self.reading.tenant_for_all.is_some() && !has("tenant")
-            || self.reading.id_column.is_some()
-            || self.reading.vector_column.is_some();
+        let (reading, columns) = (&self.mapping.told.reading, &self.mapping.told.columns);
+        let changes_all = reading.tenant_for_all.is_some() && !has("tenant")
+            || reading.id_column.is_some()
+            || reading.vector_column.is_some()
+            || reading.flat && !has("properties")
+            || *columns != Default::default();
         !changes_all
             && has("id")
             && members.iter().all(|(name, value)| match &**name {
                 "id" => is_uuid(value),
-                "vector" => {
-                    !is_map_of_vectors(value)
-                        && !is_quoted_list(value)
-                        && vector_refusal(value).is_none()
-                }
-                "properties" => *value == "null" || has_stored_names(value),
+                "vector" => !is_map_of_vectors(value) && vector_refusal(value).is_none(),
+                "properties" => *value == "null" || value.starts_with('{'),
                 "vectors" => named(value)
                     .is_ok_and(|all| all.iter().all(|(_, it)| vector_refusal(it).is_none())),
                 "class" | "tenant" => matches!(value.as_bytes().first(), Some(b'"' | b'n')),
@@ -163,183 +184,288 @@ impl Converter {
             })
     }
 
-    fn rebuild<'a>(&self, raw: Raw<'_>, members: Vec<Member<'_>>) -> Result<Converted<'a>> {
-        let mut parts = self.sort(members)?;
-        let others = parts.others.first().filter(|_| parts.properties.is_none());
-        let flat = others.map(|(name, _)| name.to_string());
-        let has_properties = parts.properties.is_some();
-        let is_recognised = parts.id.is_some() || has_properties;
-        let (id, id_refusal) = self.id(raw, parts.id)?;
-        if has_properties && !self.reading.flat {
-            parts.unknown.append(&mut parts.others);
-        }
+    fn of_members<'a>(
+        &self,
+        row: &'a Row,
+        members: Vec<Member<'_>>,
+        mut seen: Option<&mut Columns>,
+    ) -> Result<Converted<'a>> {
+        let context = self.mapping.context(&members, row.origin);
+        let conversion = self.mapping.conversion(context);
+        let holder = members
+            .iter()
+            .find(|(name, _)| self.mapping.holds_properties(name, row.origin));
+        let given = match holder {
+            None | Some((_, "null")) => Cow::Borrowed("{}"),
+            // A table has them as JSON text.
+            Some((_, cell)) if row.origin.is_table() => conversion
+                .text(cell)
+                .map_or(Cow::Borrowed(*cell), Cow::Owned),
+            Some((_, given)) => Cow::Borrowed(*given),
+        };
+        let inner = members_of(if given == "null" { "{}" } else { &given });
+        let fault = inner
+            .is_err()
+            .then(|| format!("its `properties` are not an object: {}", beginning(&given)));
+        let mut parts = Parts::default();
+        self.sort(&members, context, &mut parts, &mut seen)?;
+        let mut within = context;
+        within.is_inner = true;
+        self.sort(&inner.unwrap_or_default(), within, &mut parts, &mut seen)?;
+
+        let (id, id_fault) = self.id(row, parts.id, conversion);
+        let fault =
+            row.fault
+                .clone()
+                .or(id_fault)
+                .or(fault)
+                .map(|fault| match row.origin.is_table() {
+                    true => format!("{}: {fault}", row.place()),
+                    false => fault,
+                });
+        let properties = fault.map_or_else(|| self.properties(row, &parts, conversion), Err);
         let has_data = |(_, value): &&Member<'_>| !matches!(*value, "null" | "{}" | "[]");
         let unknown = parts.unknown.iter().filter(has_data);
-        let unknown = unknown.map(|(name, _)| name.to_string()).collect();
-        let (properties, properties_refusal) = self.properties(&parts)?;
+        let mut converted = Converted {
+            line: Cow::Borrowed(&row.text),
+            refusal: None,
+            flat: parts.flat.take().filter(|_| !context.has_properties),
+            unknown: unknown.map(|(name, _)| name.to_string()).collect(),
+            is_recognised: parts.id.is_some() || context.has_properties,
+        };
         let mut line = Line::default();
+        if let Ok(properties) = &properties
+            && !row.origin.is_table()
+            && converted.flat.is_none()
+            && self.is_plain(&members)
+        {
+            if *properties != given {
+                for (name, value) in &members {
+                    line.raw(
+                        name,
+                        Some(if name == "properties" {
+                            properties
+                        } else {
+                            value
+                        }),
+                    );
+                }
+                converted.line = Cow::Owned(line.close());
+            }
+            return Ok(converted);
+        }
         line.text("id", &id.to_string());
         line.raw("class", parts.class);
         let tenant = parts
             .tenant
             .filter(|tenant| !matches!(*tenant, "null" | "\"\""));
-        match (tenant, &self.reading.tenant_for_all) {
+        match (tenant, &self.mapping.told.reading.tenant_for_all) {
             (None, Some(tenant)) => line.text("tenant", tenant),
+            (Some(cell), _) if row.origin.is_table() || cell.parse::<i64>().is_ok() => {
+                line.text(
+                    "tenant",
+                    conversion.text(cell).as_deref().unwrap_or(cell).trim(),
+                );
+            }
             (tenant, _) => line.raw("tenant", tenant),
         }
-        let refusal = match id_refusal.or(properties_refusal) {
-            None => self.add_vectors(&parts, &mut line)?,
-            refusal => refusal,
+        converted.refusal = match &properties {
+            Ok(_) => self.add_vectors(row, &parts, conversion, &mut line)?,
+            Err(refusal) => Some(refusal.clone()),
         };
-        if refusal.is_none() {
-            line.raw("properties", Some(&properties));
+        if converted.refusal.is_none() {
+            line.raw("properties", properties.as_deref().ok());
             line.raw("creationTimeUnix", parts.created.and_then(number));
             line.raw("lastUpdateTimeUnix", parts.updated.and_then(number));
         }
-        Ok(Converted {
-            line: Cow::Owned(line.close()),
-            refusal,
-            flat,
-            unknown,
-            is_recognised,
-        })
+        converted.line = Cow::Owned(line.close());
+        Ok(converted)
     }
 
-    /// Tells the members apart by their names.
-    fn sort<'a>(&self, members: Vec<Member<'a>>) -> Result<Parts<'a>> {
-        let has = |wanted: &str| members.iter().any(|(name, _)| name == wanted);
-        let (has_properties, has_id) = (has("properties"), has("id"));
-        let id_column = self.reading.id_column.as_deref();
-        let vector_column = self.reading.vector_column.as_deref();
-        let mut parts = Parts::default();
-        for (name, value) in members {
-            match &*name {
-                name if Some(name) == id_column => parts.put(|parts| &mut parts.id, name, value),
-                name if Some(name) == vector_column => {
-                    parts.put(|parts| &mut parts.vector, name, value)
+    /// Puts each member where the mapping says.
+    fn sort<'a>(
+        &self,
+        members: &[Member<'a>],
+        context: Context,
+        parts: &mut Parts<'a>,
+        seen: &mut Option<&mut Columns>,
+    ) -> Result<()> {
+        if members.len() > MAX_COLUMNS {
+            return Err(too_many_columns());
+        }
+        for (name, value) in members.iter().cloned() {
+            if name.len() > MAX_NAME {
+                let message = format!(
+                    "the name of column `{}` is longer than {MAX_NAME} bytes",
+                    beginning(&name)
+                );
+                return Err(Error::new(Kind::Incompatible, message));
+            }
+            if let Some(seen) = seen {
+                seen.see(&self.mapping, &name, value, context);
+            }
+            let (target, also) = self.mapping.target(&name, value, context);
+            parts
+                .properties
+                .extend(also.map(|property| ((name.clone(), value), property)));
+            match target {
+                Target::Id => parts.put(|parts| &mut parts.id, &name, value),
+                Target::Class => parts.put(|parts| &mut parts.class, &name, value),
+                Target::Tenant => parts.put(|parts| &mut parts.tenant, &name, value),
+                Target::Created => parts.put(|parts| &mut parts.created, &name, value),
+                Target::Updated => parts.put(|parts| &mut parts.updated, &name, value),
+                Target::Vector => {
+                    parts.put(|parts| &mut parts.vector, &name, value);
+                    parts.vector_column = name;
                 }
-                "id" if id_column.is_none() => parts.put(|parts| &mut parts.id, &name, value),
-                "uuid" if id_column.is_none() && !has_id => {
-                    parts.put(|parts| &mut parts.id, &name, value)
+                Target::NamedVector(vector) => parts.vectors.push((vector.into(), value)),
+                Target::Vectors if context.origin.is_table() => {
+                    parts.vector_cells.push((name, value))
                 }
-                "vector" if vector_column.is_none() => {
-                    parts.put(|parts| &mut parts.vector, &name, value)
+                Target::Vectors => parts.vectors.extend(named(value)?),
+                Target::Additional => parts.take_additional(value)?,
+                Target::Property(property) => {
+                    parts.flat.get_or_insert_with(|| name.to_string());
+                    parts.properties.push(((name, value), property));
                 }
-                "class" | "collection" => parts.put(|parts| &mut parts.class, &name, value),
-                "properties" => parts.put(|parts| &mut parts.properties, &name, value),
-                "vectors" if !value.starts_with('"') => parts.vectors.extend(named(value)?),
-                "tenant" => parts.put(|parts| &mut parts.tenant, &name, value),
-                "creationTimeUnix" => parts.put(|parts| &mut parts.created, &name, value),
-                "lastUpdateTimeUnix" => parts.put(|parts| &mut parts.updated, &name, value),
-                "vectorWeights" => parts.unknown.push((name, value)),
-                "additional" | "_additional" => parts.take_additional(value)?,
-                "metadata" if has_properties && is_client_metadata(value) => {}
-                vector if !has_properties && is_vector_column(vector, value) => {
-                    let name = vector.trim_start_matches("vector_").to_owned();
-                    parts.vectors.push((name.into(), value));
-                }
-                _ => parts.others.push((name, value)),
+                Target::Unknown => parts.unknown.push((name, value)),
+                Target::Properties => parts.put(|parts| &mut parts.holder, &name, value),
+                Target::LeftOut(_) => {}
             }
         }
-        Ok(parts)
+        Ok(())
     }
 
     /// The id, or one to name the object by and the reason why it has none.
-    fn id(&self, raw: Raw<'_>, id: Option<&str>) -> Result<(ObjectId, Option<String>)> {
-        let spelled = id
-            .filter(|id| !matches!(*id, "null" | "\"\""))
-            .map(plain_text);
-        let spelled = spelled.or_else(|| raw.name.map(str::to_owned));
-        let Some(spelled) = spelled else {
-            let derived = ObjectId::derived_from(raw.text);
-            let refusal = (!self.reading.derive_ids).then(|| "it has no id".to_owned());
-            return Ok((derived, refusal));
+    fn id(
+        &self,
+        row: &Row,
+        id: Option<&str>,
+        conversion: Conversion,
+    ) -> (ObjectId, Option<String>) {
+        let derives = self.mapping.told.reading.derive_ids;
+        let id = id.filter(|id| !matches!(*id, "null" | "\"\""));
+        let spelled = match id.map(|id| conversion.text(id)) {
+            Some(Ok(spelled)) => spelled,
+            Some(Err(_)) => {
+                return (
+                    ObjectId::derived_from(&row.text),
+                    Some("its id is neither text nor a UUID".to_owned()),
+                );
+            }
+            None if !row.name.is_empty() => row.name.clone(),
+            None => {
+                return (
+                    ObjectId::derived_from(&row.text),
+                    (!derives).then(|| "it has no id".to_owned()),
+                );
+            }
         };
-        if let Ok(id) = ObjectId::parse(&spelled) {
-            return Ok((id, None));
+        if let Ok(id) = ObjectId::parse(spelled.trim()) {
+            return (id, None);
         }
         let refusal = format!("its id `{}` is not a UUID", beginning(&spelled));
-        let is_simple = !id.is_some_and(|id| id.starts_with(['{', '[']));
-        let refusal = (!self.reading.derive_ids || !is_simple).then_some(refusal);
-        Ok((ObjectId::derived_from(&spelled), refusal))
+        let is_simple = !id.is_some_and(|id| id.starts_with(['{', '[']) && id == spelled);
+        (
+            ObjectId::derived_from(&spelled),
+            (!derives || !is_simple).then_some(refusal),
+        )
     }
 
-    /// All properties as one JSON object.
-    fn properties(&self, parts: &Parts<'_>) -> Result<(String, Option<String>)> {
-        let given = match parts.properties {
-            None | Some("null") => "{}",
-            Some(properties) => properties,
-        };
-        if !given.starts_with('{') {
-            let refusal = format!("its `properties` are not an object: {}", beginning(given));
-            return Ok(("{}".to_owned(), Some(refusal)));
-        }
-        let coerces = self.reading.coerce_dates && !self.dates.is_empty();
-        if parts.others.is_empty() && !coerces && has_stored_names(given) {
-            return Ok((given.to_owned(), None));
-        }
+    /// All properties as one JSON object, or why the object cannot be restored.
+    fn properties(
+        &self,
+        row: &Row,
+        parts: &Parts<'_>,
+        conversion: Conversion,
+    ) -> Result<String, String> {
+        // What a server wrote for its own definition is judged by the server.
+        let is_trusted = row.origin == Origin::Server
+            || row.origin == Origin::Json
+                && conversion.is_of_server
+                && self.mapping.told.reading.definitions.is_empty();
         let (mut all, mut names) = (Line::default(), BTreeSet::new());
-        let given = members_of(given)?;
-        for (name, value) in given.iter().chain(&parts.others) {
-            let name = &stored_name(name);
-            if !names.insert(name.clone()) {
-                let refusal = format!("it has the property `{name}` twice");
-                return Ok(("{}".to_owned(), Some(refusal)));
+        for ((column, value), name) in &parts.properties {
+            if !names.insert(name) {
+                return Err(format!("it has the property `{name}` twice"));
             }
-            let coerced = match coerces && self.dates.contains(name) {
-                true => dates::coerce(value),
-                false => self.typed(name, value),
+            let property = self.mapping.property(name).filter(|_| self.converts);
+            let may_be_rounded = |it: &DataType| {
+                *it == DataType::Int
+                    && value
+                        .trim_start_matches(['-', '['])
+                        .starts_with(|it: char| it.is_ascii_digit())
+                    && value.len() > 15
             };
-            all.raw(name, Some(coerced.as_deref().unwrap_or(value)));
+            let property = property.filter(|it| {
+                !is_trusted
+                    || may_be_rounded(&it.data_type)
+                    || it.data_type == DataType::Date && conversion.coerce_dates
+            });
+            match conversion.property(value, property) {
+                Ok(converted) if converted == "null" && *value != "null" => {}
+                Ok(converted) => all.raw(name, Some(&converted)),
+                Err(_) if !self.mapping.is_selected(name) => {}
+                Err(reason) => return Err(row.refusal(column, &reason)),
+            }
         }
-        Ok((all.close(), None))
-    }
-
-    /// The cell of a table of text as its definition says.
-    fn typed(&self, name: &str, cell: &str) -> Option<String> {
-        let property = self.types.iter().find(|property| property.name == name)?;
-        typed_cell(&plain_text(cell), property)
+        Ok(all.close())
     }
 
     /// Adds all vectors, or none and returns why one of them is invalid.
-    fn add_vectors(&self, parts: &Parts<'_>, line: &mut Line) -> Result<Option<String>> {
-        let mut vectors: Vec<Member<'_>> = parts.vectors.clone();
-        let mut unnamed: Option<Cow<'_, str>> = None;
+    fn add_vectors(
+        &self,
+        row: &Row,
+        parts: &Parts<'_>,
+        conversion: Conversion,
+        line: &mut Line,
+    ) -> Result<Option<String>> {
+        let mut given: Vec<Member<'_>> = parts.vectors.clone();
+        let cells = parts.vector_cells.iter();
+        let cells: Vec<_> = cells
+            .map(|(column, cell)| (column, conversion.text(cell).unwrap_or_default()))
+            .collect();
+        for (column, text) in &cells {
+            match named(text) {
+                Ok(vectors) => given.extend(vectors),
+                Err(_) => {
+                    return Ok(Some(
+                        row.refusal(column, "it does not have vectors by name"),
+                    ));
+                }
+            }
+        }
+        let mut unnamed = None;
         match parts.vector {
             None | Some("null") => {}
-            Some(vector) if is_map_of_vectors(vector) => vectors.extend(named(vector)?),
-            Some(vector) if is_quoted_list(vector) => {
-                let text = plain_text(vector);
-                if serde_json::from_str::<serde::de::IgnoredAny>(&text).is_err() {
-                    return Ok(Some(format!(
-                        "its vector `{}` is not a list in JSON",
-                        beginning(&text)
-                    )));
-                }
-                unnamed = Some(text.into());
+            Some(vector) if is_map_of_vectors(vector) && !vector.starts_with("{\"$") => {
+                given.extend(named(vector)?)
             }
-            Some(vector) => unnamed = Some(vector.into()),
+            Some(vector) => match conversion.vector(vector) {
+                Ok(vector) => unnamed = Some(vector),
+                Err(reason) => return Ok(Some(row.refusal(&parts.vector_column, &reason))),
+            },
+        }
+        let mut vectors = Vec::new();
+        for (name, vector) in given {
+            match conversion.vector(vector) {
+                Ok(vector) if vector == "null" => {}
+                Ok(vector) => vectors.push((name, vector)),
+                Err(reason) => return Ok(Some(row.refusal(&name, &reason))),
+            }
         }
         // Clients call the vector without a name `default`.
-        let is_unnamed = |name: &str| name == "default" && !self.named_vectors.contains(name);
-        if self.named_vectors.is_empty()
-            && let Some(at) = vectors.iter().position(|(name, _)| is_unnamed(name))
+        if self.mapping.named_vectors.is_empty()
+            && let Some(at) = vectors.iter().position(|(name, _)| name == "default")
         {
             let (_, vector) = vectors.remove(at);
-            if vector != "null" && unnamed.as_ref().is_some_and(|other| other != vector) {
+            if unnamed.as_ref().is_some_and(|other| *other != vector) {
                 return Err(Error::new(
                     Kind::Incompatible,
                     "it has two different vectors without a name",
                 ));
             }
-            unnamed = unnamed.or(Some(vector.into()));
-        }
-        let mut all = unnamed
-            .as_deref()
-            .into_iter()
-            .chain(vectors.iter().map(|(_, it)| *it));
-        if let Some(refusal) = all.find_map(vector_refusal) {
-            return Ok(Some(refusal));
+            unnamed = Some(vector);
         }
         line.raw("vector", unnamed.as_deref());
         if !vectors.is_empty() {

@@ -1,40 +1,51 @@
-//! Dates that lack only their time or their zone.
+//! Dates in the spellings that leave no doubt about day and month.
 
-use serde_json::Value;
+use jiff::civil::{Date, Time};
 
-/// A date or a list of dates with what is missing for RFC 3339; `None` if nothing is added.
-pub(super) fn coerce(json: &str) -> Option<String> {
-    let value: Value = serde_json::from_str(json).ok()?;
-    let coerced = match &value {
-        Value::String(text) => Value::String(complete(text)?),
-        Value::Array(items) => {
-            let complete = |item: &Value| {
-                let text = item.as_str().and_then(complete);
-                text.map_or_else(|| item.clone(), Value::String)
-            };
-            Value::Array(items.iter().map(complete).collect())
-        }
-        _ => return None,
-    };
-    (coerced != value).then(|| coerced.to_string())
+/// A date in RFC 3339.
+pub(super) struct Completed {
+    pub text: String,
+    /// True if the time or the zone was missing; midnight and UTC are assumed then.
+    pub is_assumed: bool,
 }
 
-fn complete(text: &str) -> Option<String> {
-    if text.parse::<jiff::civil::Date>().is_ok() && text.len() == 10 {
-        return Some(format!("{text}T00:00:00Z"));
-    }
-    // Python separates date and time with a blank.
-    let text = match text.as_bytes().get(10) {
-        Some(b' ') => text.replacen(' ', "T", 1),
-        _ => text.to_owned(),
+/// Reads a date that starts with its year; `None` for any other text.
+pub(super) fn complete(text: &str) -> Option<Completed> {
+    let (day, rest) = text.split_at_checked(10)?;
+    let day = day.replace('/', "-");
+    day.parse::<Date>()
+        .ok()
+        .filter(|it| it.to_string() == day)?;
+    let rest = match rest {
+        "" => "00:00",
+        rest => rest.strip_prefix(['T', 't', ' '])?,
     };
-    let is_complete = text.parse::<jiff::Timestamp>().is_ok();
-    let lacks_zone = !is_complete && text.parse::<jiff::civil::DateTime>().is_ok();
-    match (is_complete, lacks_zone) {
-        (true, _) => Some(text),
-        (_, true) => Some(text + "Z"),
-        _ => None,
-    }
+    let is_of_time = |letter: char| letter.is_ascii_digit() || matches!(letter, ':' | '.' | ',');
+    let (time, zone) = rest.split_at(rest.find(|it| !is_of_time(it)).unwrap_or(rest.len()));
+    let hour = if time.find(':')? == 1 { "0" } else { "" };
+    let seconds = if time.len() <= 5 { ":00" } else { "" };
+    let time = format!("{hour}{time}{seconds}").replace(',', ".");
+    time.parse::<Time>().ok()?;
+    let offset = match zone.trim_start() {
+        "" | "Z" | "z" | "UTC" | "+00" => "Z".to_owned(),
+        offset => self::offset(offset)?,
+    };
+    Some(Completed {
+        text: format!("{day}T{time}{offset}"),
+        is_assumed: zone.is_empty(),
+    })
+}
+
+/// `+02`, `+0200` or `+02:00`.
+fn offset(text: &str) -> Option<String> {
+    let (sign, rest) = text.split_at_checked(1)?;
+    let (hours, minutes) = rest.split_at_checked(2)?;
+    let minutes = match minutes {
+        "" => "00",
+        minutes => minutes.strip_prefix(':').unwrap_or(minutes),
+    };
+    let is_valid = format!("{hours}:{minutes}").parse::<Time>().is_ok() && minutes.len() == 2;
+    (is_valid && matches!(sign, "+" | "-")).then(|| format!("{sign}{hours}:{minutes}"))
 }
 
 #[cfg(test)]
@@ -43,32 +54,33 @@ mod tests {
 
     #[test]
     fn only_what_is_missing_is_added() {
-        for (json, coerced) in [
-            (r#""2024-01-01""#, Some(r#""2024-01-01T00:00:00Z""#)),
+        for (text, expected) in [
+            ("2024-01-01", Some(("2024-01-01T00:00:00Z", true))),
+            ("2024/01/01 9:05", Some(("2024-01-01T09:05:00Z", true))),
             (
-                r#""2024-01-01T10:00:00""#,
-                Some(r#""2024-01-01T10:00:00Z""#),
+                "2024-01-01T10:00:00.125",
+                Some(("2024-01-01T10:00:00.125Z", true)),
             ),
             (
-                r#""2024-01-01T10:00:00.125""#,
-                Some(r#""2024-01-01T10:00:00.125Z""#),
+                "2024-01-01 10:00:00+00",
+                Some(("2024-01-01T10:00:00Z", false)),
             ),
             (
-                r#""2024-01-01 10:00:00+00:00""#,
-                Some(r#""2024-01-01T10:00:00+00:00""#),
+                "2024-01-01 10:00:00 -0230",
+                Some(("2024-01-01T10:00:00-02:30", false)),
             ),
             (
-                r#"["2024-01-01","2024-01-01T10:00:00Z"]"#,
-                Some(r#"["2024-01-01T00:00:00Z","2024-01-01T10:00:00Z"]"#),
+                "9999-12-31T23:59:59Z",
+                Some(("9999-12-31T23:59:59Z", false)),
             ),
-            (r#""2024-01-01T10:00:00+02:00""#, None),
-            (r#""yesterday""#, None),
-            (r#""2024""#, None),
-            (r#""2024-13-01""#, None),
-            ("17", None),
-            ("null", None),
+            ("2024-01-01 10:00 PM", None),
+            ("01/02/2024", None),
+            ("2024", None),
+            ("2024-13-01", None),
         ] {
-            assert_eq!(coerce(json).as_deref(), coerced, "{json}");
+            let found = complete(text);
+            let found = found.as_ref().map(|it| (it.text.as_str(), it.is_assumed));
+            assert_eq!(found, expected, "{text}");
         }
     }
 }

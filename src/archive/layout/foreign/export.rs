@@ -10,7 +10,7 @@ use serde::Deserialize;
 use crate::archive::layout::Location;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::format::parquet::{ColumnNames, ForeignReader, Input};
+use crate::format::parquet::{ForeignReader, Input};
 use crate::storage::{Handle, Storage, Stream};
 
 pub(in crate::archive) const METADATA: &str = "export_metadata.json";
@@ -36,6 +36,12 @@ struct Metadata {
     classes: Vec<String>,
     #[serde(default, alias = "shardStatus")]
     shard_progress: Shards,
+    /// That of a whole export stays `STARTED` when all nodes have succeeded.
+    #[serde(default)]
+    status: String,
+    /// The shards that each node was to export, by collection.
+    #[serde(default)]
+    node_assignments: BTreeMap<String, BTreeMap<String, Vec<String>>>,
 }
 
 /// The shards of each collection.
@@ -89,23 +95,35 @@ impl Export {
             collection: collection.to_owned(),
             ..Export::default()
         };
-        let (mut shards, mut exported) = (BTreeMap::new(), 0);
+        let (mut shards, mut assigned, mut exported) = (BTreeMap::new(), Vec::new(), 0);
         for (name, _) in storage.list(folder.trim_end_matches('/'))? {
             let key = format!("{folder}{name}");
             if name == METADATA || name.starts_with("node_") && name.ends_with("_status.json") {
-                let metadata = read::<Metadata>(storage, &key)?;
-                let all = metadata.map(|metadata| metadata.shard_progress);
+                let Some(mut metadata) = read::<Metadata>(storage, &key)? else {
+                    continue;
+                };
+                if let status @ ("FAILED" | "CANCELED" | "CANCELLED") = metadata.status.as_str() {
+                    export
+                        .doubts
+                        .push(format!("the export has the status `{status}` in `{name}`"));
+                }
                 shards.extend(
-                    all.and_then(|mut all| all.remove(collection))
+                    metadata
+                        .shard_progress
+                        .remove(collection)
                         .unwrap_or_default(),
                 );
+                for (node, mut all) in metadata.node_assignments {
+                    let own = all.remove(collection).into_iter().flatten();
+                    assigned.extend(own.map(|shard| (node.clone(), shard)));
+                }
             }
             if !name.starts_with(&format!("{collection}_")) || !name.ends_with(".parquet") {
                 continue;
             }
             // `A_b_0000.parquet` may belong to collection `A` or `A_b`: the file itself tells.
             let file = ParquetFile::new(storage.read(&key)?)?;
-            let file = ForeignReader::open(file, &ColumnNames::default()).map_err(|error| {
+            let file = ForeignReader::open_table(file).map_err(|error| {
                 error.within(format_args!("`{}`", storage.path(&key).display()))
             })?;
             if file.collection() == Some(collection) {
@@ -114,6 +132,13 @@ impl Export {
             }
         }
         export.files.sort();
+        assigned.retain(|(_, shard)| !shards.contains_key(shard));
+        if let Some((node, shard)) = assigned.first() {
+            let count = counted(assigned.len() as u64, "shard");
+            export.doubts.push(format!(
+                "the export lacks {count}, such as `{shard}` of node `{node}`"
+            ));
+        }
         export.judge(&shards, exported);
         export.shards = shards.into_keys().collect();
         Ok(export)

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::convert::{Converter, Raw};
+use super::convert::{Converter, Row};
+use super::mapping::Columns;
+use super::values::beginning;
 use crate::archive::wrong_class::Classes;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -31,15 +33,16 @@ pub(super) struct Findings {
     unknown: BTreeMap<String, u64>,
     /// The collections that they name.
     pub classes: Classes,
+    pub columns: Columns,
     /// What made the list unreadable.
     pub failure: Option<Arc<Error>>,
 }
 
 impl Findings {
     /// Takes in one object.
-    pub fn add(&mut self, converter: &Converter, raw: Raw<'_>) {
+    pub fn add(&mut self, converter: &Converter, row: &Row) {
         if self.failure.is_none()
-            && let Err(error) = self.try_add(converter, raw)
+            && let Err(error) = self.try_add(converter, row)
         {
             self.failure = Some(Arc::new(
                 error.within(format_args!("object {}", self.objects)),
@@ -48,8 +51,8 @@ impl Findings {
         self.objects += 1;
     }
 
-    fn try_add(&mut self, converter: &Converter, raw: Raw<'_>) -> Result<()> {
-        let converted = converter.convert(raw)?;
+    fn try_add(&mut self, converter: &Converter, row: &Row) -> Result<()> {
+        let converted = converter.convert(row, Some(&mut self.columns))?;
         Lines::default().push(&converted.line)?;
         self.classes.add(&converted.line)?;
         self.recognised += u64::from(converted.is_recognised);
@@ -77,6 +80,7 @@ impl Findings {
         self.first_refusal = self.first_refusal.take().or(other.first_refusal);
         self.failure = self.failure.take().or(other.failure);
         self.classes.join(other.classes);
+        self.columns.join(other.columns);
         for (name, count) in other.unknown {
             *self.unknown.entry(name).or_default() += count;
         }
@@ -93,7 +97,7 @@ impl Findings {
         }
         if !self.unknown.is_empty() {
             let named = self.unknown.iter().take(NAMED);
-            let named = named.map(|(name, count)| format!("`{name}` ({count})"));
+            let named = named.map(|(name, count)| format!("`{}` ({count})", beginning(name)));
             let mut named: Vec<String> = named.collect();
             if self.unknown.len() > NAMED {
                 named.push("others".to_owned());
@@ -102,14 +106,25 @@ impl Findings {
                 "objects have members that are not restored: {}",
                 named.join(", ")
             ))
-            .with_hint("pass --flat if they are properties, or remove them from the objects"));
+            .with_hint("pass --flat if they are properties, or remove them from the objects; --column NAME= leaves one out"));
         }
         match &self.first_refusal {
-            Some(first) if self.refused == self.objects => {
-                Err(refusal(format!("no object can be restored; the reason for the first: {first}"))
-                    .with_hint("if the ids are the reason, pass --derive-ids to derive the ids from their texts, or --id-column <NAME> to name the member with the ids"))
-            }
+            Some(first) if self.refused == self.objects => Err(self.none_fits("no object", first)),
             _ => Ok(()),
+        }
+    }
+
+    /// The error for a file of which `which` can be restored.
+    pub fn none_fits(&self, which: &str, first: &str) -> Error {
+        let error = refusal(format!(
+            "{which} can be restored; the reason for the first: {first}"
+        ));
+        match first.contains("it has no id") || first.contains("its id ") {
+            true => error.with_hint(format!(
+                "pass --derive-ids to derive the ids from their texts, or --id-column <NAME> to name the column with the ids; the columns are {}",
+                self.columns.listed()
+            )),
+            false => error,
         }
     }
 

@@ -5,16 +5,21 @@
 //! understood is refused or reported, never left out silently. A document with a mark or a seal of ours that does not have
 //! our layout was edited or damaged, and is refused.
 
+mod by_columns;
+mod cells;
 mod choice;
 mod convert;
 mod dates;
 mod export;
 mod findings;
+mod lists;
+mod mapping;
+mod numbers;
 mod outline;
-mod quotes;
 mod reading;
 mod source;
 mod table;
+mod text;
 mod values;
 
 use std::sync::Arc;
@@ -22,13 +27,16 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use choice::{Choice, Owner, owner};
-use convert::{Converter, Raw};
+use convert::{Converter, Row};
 pub(in crate::archive) use export::METADATA as EXPORT_METADATA;
 pub(in crate::archive) use export::collections as exported;
 use findings::Findings;
-use outline::{Outline, Place, next_object};
+use mapping::Mapping;
+use outline::{Outline, Place};
 pub use reading::Reading;
-use source::{Sort, Source, Text};
+pub(crate) use reading::{ColumnOptions, Told, VectorType};
+use source::{Rows, Sort, Source};
+use text::{Text, next_object};
 
 use super::lines::{has_room, push, taken};
 use super::{Found, Location, Taken, UnitReader, Units};
@@ -40,6 +48,9 @@ use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, Lines};
 use crate::model::CollectionName;
 use crate::pipe::{Budget, Buffers, Reject};
+
+/// A file whose objects all fail up to this number is refused.
+const FIRST_BATCH: u64 = 1_000;
 
 /// What an archive of another program says and lacks.
 #[derive(Clone, Debug, Default)]
@@ -75,9 +86,12 @@ pub(crate) struct Survey {
     source: Source,
     places: Arc<[Place]>,
     converter: Arc<Converter>,
+    findings: Findings,
+    /// What becomes of each column, for the plan.
+    columns: Vec<String>,
 }
 
-/// What the first pass has read. It does not depend on the definition of the collection.
+/// What the first pass has read. It knows only the definition that the user gave.
 #[derive(Clone)]
 struct FirstPass {
     source: Source,
@@ -85,9 +99,19 @@ struct FirstPass {
 }
 
 impl FirstPass {
-    fn of(at: &Location, reading: &Reading) -> Result<Self> {
-        let source = Source::of(at, reading)?;
-        let outline = Outline::of(&source, &Converter::new(&source.reading(reading), None)?)?;
+    fn of(at: &Location, told: &Told) -> Result<Self> {
+        let pass = FirstPass::over(Source::of(at, told)?, told)?;
+        if pass.outline.may_have_columns()
+            && let Some(table) = pass.source.by_columns()?
+        {
+            return FirstPass::over(table, told);
+        }
+        Ok(pass)
+    }
+
+    fn over(source: Source, told: &Told) -> Result<Self> {
+        let converter = Converter::new(Mapping::new(&source.told(told), None)?);
+        let outline = Outline::of(&source, &converter)?;
         Ok(FirstPass { source, outline })
     }
 }
@@ -95,19 +119,24 @@ impl FirstPass {
 impl Survey {
     /// Reads the whole document once, also one that was ours and was edited.
     pub(crate) fn of(at: &Location, reading: &Reading) -> Result<Self> {
-        Survey::after(FirstPass::of(at, reading)?, reading)
+        let told = Told::from(reading);
+        let mut survey = Survey::after(FirstPass::of(at, &told)?, &told)?;
+        if let Some(converter) = Arc::get_mut(&mut survey.converter) {
+            converter.converts = false;
+        }
+        Ok(survey)
     }
 
-    fn after(pass: FirstPass, reading: &Reading) -> Result<Self> {
+    fn after(pass: FirstPass, told: &Told) -> Result<Self> {
         let FirstPass {
             source,
             mut outline,
         } = pass;
-        let reading = &source.reading(reading);
+        let told = &source.told(told);
         if let Sort::Export(export) = &source.sort {
             outline.class = Some(export.collection.clone());
         }
-        let choice = Choice::of(&outline, reading)?;
+        let choice = Choice::of(&outline, &told.reading)?;
         let mut foreign = Foreign {
             lacks_definition: choice.lacks_definition,
             notes: choice.notes,
@@ -115,10 +144,7 @@ impl Survey {
         };
         let metadata = outline.metadata.as_deref().unwrap_or("{}");
         let is_ours = outline.has_seal || mark(metadata).is_some();
-        let mut converter = Converter::new(reading, Some(&choice.definition))?;
-        if let Sort::Csv = source.sort {
-            converter.types = choice.definition.properties()?;
-        }
+        let mapping = Mapping::new(told, Some(&choice.definition))?;
         let mut header = match is_ours {
             true => Header::parse(metadata, choice.definition)?,
             false => Header::of_foreign(metadata, choice.definition, &mut foreign.notes)?,
@@ -129,7 +155,28 @@ impl Survey {
             foreign.take_shards(export);
         }
         let (places, mut findings) = take_lists(&mut outline, &header.collection, &mut doubts)?;
+        if findings.objects > 0 && findings.failure.is_none() {
+            let is_defined = !foreign.lacks_definition && findings.flat == 0;
+            findings.columns.check(&mapping, is_defined)?;
+        }
         findings.check()?;
+        let mut columns = findings.columns.describe(&mapping, &mut foreign.notes);
+        if !foreign.lacks_definition
+            && findings.flat == 0
+            && told.columns == ColumnOptions::default()
+        {
+            columns.clear();
+        }
+        match &source.sort {
+            Sort::Folder(_, others) if !others.is_empty() => {
+                let others = values::some_of(others.iter());
+                foreign
+                    .notes
+                    .push(format!("files that are not tables are left out: {others}"));
+            }
+            Sort::Csv if columns.is_empty() => foreign.notes.push("the file is empty".to_owned()),
+            _ => {}
+        }
         if findings.objects > 0 {
             header.contents = Contents::Full;
         }
@@ -153,7 +200,7 @@ impl Survey {
         if !is_ours {
             foreign.take_belongings(&outline, &header.collection, &mut doubts);
         }
-        let wrong_class = findings.classes.wrong_class(&header.collection);
+        let wrong_class = findings.classes.clone().wrong_class(&header.collection);
         doubts.extend(wrong_class.doubt());
         Ok(Survey {
             doubt: (!doubts.is_empty()).then(|| doubts.join("; ")),
@@ -167,8 +214,26 @@ impl Survey {
             codec: source.codec,
             source,
             places: places.into(),
-            converter: Arc::new(converter),
+            converter: Arc::new(Converter::new(mapping)),
+            findings,
+            columns,
         })
+    }
+
+    /// Refuses a file whose first objects all fail: the mapping or the definition is wrong then.
+    fn check_first_batch(&self) -> Result<()> {
+        if !self.foreign.lacks_definition || self.object_count == 0 {
+            return Ok(());
+        }
+        let (mut objects, mut first) = (self.objects()?, None);
+        while objects.ordinal < FIRST_BATCH && objects.next()? {
+            let Some(refusal) = self.converter.convert(&objects.row, None)?.refusal else {
+                return Ok(());
+            };
+            first.get_or_insert(refusal);
+        }
+        let which = format!("none of the first {}", counted(objects.ordinal, "object"));
+        Err(self.findings.none_fits(&which, &first.unwrap_or_default()))
     }
 
     /// Its objects from the first on.
@@ -286,18 +351,19 @@ impl Foreign {
 }
 
 /// Opens a document that another program wrote. One that was ours and no longer has our layout is refused.
-pub(in crate::archive) fn open_document(at: &Location, reading: &Reading) -> Result<Found> {
-    let pass = FirstPass::of(at, reading)?;
+pub(in crate::archive) fn open_document(at: &Location, told: &Told) -> Result<Found> {
+    let pass = FirstPass::of(at, told)?;
     let measured = pass.source.measure()?;
-    found(pass, measured, reading)
+    found(pass, measured, told)
 }
 
-fn found(pass: FirstPass, measured: (u64, String), reading: &Reading) -> Result<Found> {
-    let survey = Survey::after(pass.clone(), reading)?;
+fn found(pass: FirstPass, measured: (u64, String), told: &Told) -> Result<Found> {
+    let survey = Survey::after(pass.clone(), told)?;
     if survey.is_ours {
         return Err(broken_seal());
     }
     survey.wrong_class.refuse_all_of(survey.object_count)?;
+    survey.check_first_batch()?;
     let own = (survey.wrong_class.count > 0).then(|| survey.header.collection.clone());
     let (bytes, hash) = measured.clone();
     Ok(Found {
@@ -342,8 +408,12 @@ impl Units for WholeDocument {
         Ok(())
     }
 
-    fn defined_by(&self, reading: &Reading) -> Option<Result<Found>> {
-        Some(found(self.pass.clone(), self.measured.clone(), reading))
+    fn columns(&self) -> &[String] {
+        &self.survey.columns
+    }
+
+    fn defined_by(&self, told: &Told) -> Option<Result<Found>> {
+        Some(found(self.pass.clone(), self.measured.clone(), told))
     }
 
     fn read(&self, _: u64) -> Result<Box<dyn UnitReader>> {
@@ -355,7 +425,7 @@ impl Units for WholeDocument {
 
 /// The objects of a foreign document, one after another.
 pub(in crate::archive) struct Objects {
-    text: Text,
+    input: Input,
     converter: Arc<Converter>,
     places: Arc<[Place]>,
     /// The list that is read, and how many of its objects were.
@@ -363,23 +433,29 @@ pub(in crate::archive) struct Objects {
     done: u64,
     /// How many objects were read in all.
     ordinal: u64,
-    name: String,
-    object: String,
+    row: Row,
     own: Option<CollectionName>,
     buffers: Buffers,
+}
+
+enum Input {
+    Json(Text),
+    Table(Box<Rows>),
 }
 
 impl Objects {
     fn open(source: &Source, places: &Arc<[Place]>, converter: &Arc<Converter>) -> Result<Self> {
         Ok(Objects {
-            text: source.open()?,
+            input: match source.is_table() {
+                true => Input::Table(Box::new(source.rows())),
+                false => Input::Json(source.open()?),
+            },
             converter: converter.clone(),
             places: places.clone(),
             list: 0,
             done: 0,
             ordinal: 0,
-            name: String::new(),
-            object: String::new(),
+            row: Row::default(),
             own: None,
             buffers: Buffers::default(),
         })
@@ -396,11 +472,14 @@ impl Objects {
             }
             (self.list, self.done) = (self.list + 1, 0);
         };
-        if self.done == 0 {
-            self.text.skip_to(place.start)?;
-        }
-        let into = (&mut self.name, &mut self.object);
-        if !next_object(&mut self.text, place.shape, self.done == 0, into)? {
+        let is_there = match &mut self.input {
+            Input::Table(rows) => rows.next(&mut self.row)?,
+            Input::Json(text) => {
+                text.skip_to(place.start)?;
+                next_object(text, place.shape, self.done, &mut self.row)?
+            }
+        };
+        if !is_there {
             return Err(Error::new(
                 Kind::Difference,
                 "the document has changed since it was opened",
@@ -413,11 +492,7 @@ impl Objects {
 
     /// Adds the object that was just read.
     fn hand_out(&self, lines: &mut Lines, unreadable: &mut Vec<Reject>) -> Result<()> {
-        let raw = Raw {
-            text: &self.object,
-            name: (!self.name.is_empty()).then_some(&self.name),
-        };
-        let converted = self.converter.convert(raw)?;
+        let converted = self.converter.convert(&self.row, None)?;
         let Some(reason) = converted.refusal else {
             return push(&converted.line, self.own.as_ref(), lines, unreadable);
         };

@@ -6,9 +6,11 @@
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use super::convert::{Converter, Raw};
+use super::convert::{Converter, Row};
 use super::findings::Findings;
-use super::source::{Source, Text};
+use super::source::Source;
+use super::text::{Shape, Text, member_name, next_object, not_json};
+use super::values::{beginning, members_of};
 use crate::error::{Error, Kind, Result};
 use crate::format::Scanner;
 
@@ -40,16 +42,6 @@ pub(super) const LISTS: [&str; 9] = [
     "entries",
     "collections",
 ];
-
-/// How the objects of a list stand one after another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
-    Array,
-    /// An object with one member each.
-    Map,
-    /// Without anything around them.
-    Lines,
-}
 
 /// Where a list lies.
 #[derive(Clone, Copy, Debug)]
@@ -86,14 +78,20 @@ pub(super) struct Outline {
     pub unknown: Vec<String>,
     /// Members that were skipped although objects may be in them.
     pub skipped: Vec<String>,
+    /// True if a member is a list of plain values, or has them by row number.
+    has_column: bool,
 }
 
 impl Outline {
     /// Reads the whole text.
     pub fn of(source: &Source, converter: &Converter) -> Result<Self> {
         let mut outline = Outline::default();
+        if source.is_table() {
+            outline.lists.push(List::of_table(source, converter)?);
+            return Ok(outline);
+        }
         let mut text = source.open()?;
-        if source.is_table() || is_one_after_another(source)? {
+        if is_one_after_another(source)? {
             let (start, path) = (text.position(), Vec::new());
             outline.take_list(&mut text, (start, Shape::Lines), path, converter)?;
         } else if text.peek_token()? == Some(b'[') {
@@ -107,6 +105,20 @@ impl Outline {
             Some(byte) => Err(text.unexpected(Some(byte))),
             None => Ok(outline),
         }
+    }
+
+    /// True if no list has objects, so that the members of the text may be columns.
+    pub fn may_have_columns(&self) -> bool {
+        let has_objects = |list: &List| match &list.path[..] {
+            [name] if !LISTS.contains(&name.as_str()) => {
+                list.findings.recognised > 0 && name != "metadatas"
+            }
+            _ => list.place.count > 0 || list.path.is_empty(),
+        };
+        self.has_column
+            && self.schema.is_none()
+            && !self.has_seal
+            && !self.lists.iter().any(has_objects)
     }
 
     fn take_member(&mut self, text: &mut Text, name: &str, converter: &Converter) -> Result<()> {
@@ -160,6 +172,7 @@ impl Outline {
                     self.take_list(text, at, path, converter)
                 }
                 _ => {
+                    self.has_column |= path.len() == 1;
                     self.unknown
                         .push(format!("`{}` (a list, not of objects)", path.join(".")));
                     let is_for_objects = path
@@ -186,10 +199,19 @@ impl Outline {
         // GraphQL replies have their lists below `data.Get`.
         if text.peek_token()? == Some(b'{') && name != "Get" {
             let mut list = List::new((start, Shape::Map), path);
-            let object = text.text()?;
-            list.add(converter, &object, Some(&name));
+            let text_of_first = text.text()?;
+            list.add(
+                converter,
+                &Row {
+                    text: text_of_first,
+                    name,
+                    number: 1,
+                    ..Row::default()
+                },
+            );
             return self.finish_list(text, list, converter);
         }
+        self.has_column |= path.len() == 1 && name.parse::<u64>().is_ok();
         loop {
             match text.peek_token()? {
                 Some(b'{' | b'[') => {
@@ -222,11 +244,9 @@ impl Outline {
         mut list: List,
         converter: &Converter,
     ) -> Result<()> {
-        let (mut name, mut object) = (String::new(), String::new());
-        let shape = list.place.shape;
-        while next_object(text, shape, list.place.count == 0, (&mut name, &mut object))? {
-            let name = (shape == Shape::Map).then_some(name.as_str());
-            list.add(converter, &object, name);
+        let mut row = Row::default();
+        while next_object(text, list.place.shape, list.place.count, &mut row)? {
+            list.add(converter, &row);
         }
         self.lists.push(list);
         Ok(())
@@ -246,43 +266,25 @@ impl List {
         }
     }
 
-    fn add(&mut self, converter: &Converter, text: &str, name: Option<&str>) {
-        self.findings.add(converter, Raw { text, name });
+    fn of_table(source: &Source, converter: &Converter) -> Result<Self> {
+        let mut list = List::new((0, Shape::Lines), Vec::new());
+        let (mut rows, mut row) = (source.rows(), Row::default());
+        while list.findings.failure.is_none() && rows.next(&mut row)? {
+            list.add(converter, &row);
+        }
+        let context = converter.mapping.context(&[], row.origin);
+        for name in &rows.names {
+            list.findings
+                .columns
+                .see(&converter.mapping, name, "null", context);
+        }
+        Ok(list)
+    }
+
+    fn add(&mut self, converter: &Converter, row: &Row) {
+        self.findings.add(converter, row);
         self.place.count += 1;
     }
-}
-
-/// Takes the next object of a list, and its name if it has one; false at the end.
-pub(super) fn next_object(
-    text: &mut Text,
-    shape: Shape,
-    is_first: bool,
-    (name, object): (&mut String, &mut String),
-) -> Result<bool> {
-    let end = match shape {
-        Shape::Array => Some(b']'),
-        Shape::Map => Some(b'}'),
-        Shape::Lines => None,
-    };
-    let next = text.peek_token()?;
-    if next == end {
-        if let Some(end) = end {
-            text.token(end)?;
-        }
-        return Ok(false);
-    }
-    if !is_first && shape != Shape::Lines {
-        text.token(b',')?;
-    }
-    if shape == Shape::Map {
-        *name = member_name(text)?;
-    }
-    let mut bytes = std::mem::take(object).into_bytes();
-    text.value(&mut bytes)?;
-    *object = String::from_utf8(bytes).map_err(|cause| {
-        Error::new(Kind::Difference, "an object is not UTF-8").with_cause(cause)
-    })?;
-    Ok(true)
 }
 
 /// True if the file is one object after another, or a single one, and not a document that holds them.
@@ -299,13 +301,29 @@ fn is_one_after_another(source: &Source) -> Result<bool> {
     if text.peek_token()? != Some(b'{') {
         return Ok(false);
     }
-    // Whatever is wrong with the text is found by those who read it.
-    let Ok(first) = text.text() else {
-        return Ok(false);
+    // The first value may be too long or wrong; those who read it find out.
+    let first = text.text().ok();
+    let names = match &first {
+        Some(first) => top_names(Scanner::new(first.as_bytes())),
+        None => top_names(source.open_beginning(LONGEST_FIRST)?),
     };
-    let names = top_names(Scanner::new(first.as_bytes()));
     let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
-    let is_object = has(&["id", "uuid", "_additional"]) && !has(&LISTS);
+    if first.is_none() {
+        let is_object = has(&["id", "uuid", "properties", "vector"]) && !has(&LISTS);
+        return Ok(!is_document(&names) && (is_object || source.has_name_of_lines()));
+    }
+    let is_by_columns = has(&["id"])
+        && first
+            .as_deref()
+            .and_then(|first| members_of(first).ok())
+            .is_some_and(|members| {
+                members
+                    .iter()
+                    .all(|(_, value)| value.starts_with(['{', '[']))
+            });
+    let is_object = (has(&["id", "uuid", "_additional"]) || source.has_name_of_lines())
+        && !has(&LISTS)
+        && !is_by_columns;
     Ok(!is_document(&names) && (is_object || matches!(text.peek_token(), Ok(Some(b'{')))))
 }
 
@@ -342,14 +360,6 @@ fn each_member(text: &mut Text, mut take: impl FnMut(&mut Text, &str) -> Result<
     }
 }
 
-/// The name of the next member, with the colon behind it.
-fn member_name(text: &mut Text) -> Result<String> {
-    let name = text.text()?;
-    let name = serde_json::from_str(&name).map_err(|cause| not_json(cause, text.position()))?;
-    text.token(b':')?;
-    Ok(name)
-}
-
 /// Skips the rest of an array. Returns true if objects may be in it.
 fn skip_array(text: &mut Text) -> Result<bool> {
     let (mut value, mut has_objects) = (Vec::new(), false);
@@ -379,13 +389,8 @@ fn once(slot: &mut Option<String>, text: &mut Text) -> Result<()> {
 }
 
 fn twice(name: &str) -> Error {
-    Error::new(Kind::Difference, format!("the document has `{name}` twice"))
-}
-
-fn not_json(cause: serde_json::Error, at: u64) -> Error {
     Error::new(
         Kind::Difference,
-        format!("the document is invalid near byte {at}: {cause}"),
+        format!("the document has `{}` twice", beginning(name)),
     )
-    .with_cause(cause)
 }

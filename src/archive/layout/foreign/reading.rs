@@ -1,6 +1,6 @@
 //! What a user says about a file of another program where the file does not say it itself.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -46,5 +46,48 @@ impl Reading {
         let is_there = |name: &&CollectionName| all.is_empty() || all.contains(*name);
         let mut wanted = self.collections.iter().filter(is_there);
         wanted.next().filter(|_| wanted.next().is_none())
+    }
+}
+
+/// The type of the numbers in a vector that is stored as bytes, little-endian.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum VectorType {
+    F16,
+    Bf16,
+    F32,
+    F64,
+    I8,
+}
+
+/// What the user says about columns, beside a [`Reading`].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ColumnOptions {
+    /// The new names of columns. A column whose new name is empty is left out.
+    pub renames: BTreeMap<String, String>,
+    /// The member that holds the properties; without it `properties`.
+    pub properties_from: Option<String>,
+    /// How bytes are read as a vector; without it as f32.
+    pub vector_type: Option<VectorType>,
+}
+
+/// Everything that the user says about a file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Told {
+    pub reading: Reading,
+    pub columns: ColumnOptions,
+    /// The properties that are restored; empty means all.
+    pub selected: Vec<String>,
+    /// The list of properties with which a patch replaces that of the definition.
+    pub patched: Option<serde_json::Value>,
+}
+
+impl From<&Reading> for Told {
+    fn from(reading: &Reading) -> Self {
+        Told {
+            reading: reading.clone(),
+            ..Told::default()
+        }
     }
 }

@@ -1,63 +1,342 @@
-//! Recognises tables of text with a header, whose fields are separated by commas, semicolons or tabs.
+//! Tables of text with a header, whose cells are separated by commas, semicolons, tabs or bars.
+//!
+//! Quotes follow RFC 4180, and are checked: after one that is never closed, all following rows would be one cell. Rows
+//! without any value are skipped. A row with a wrong number of cells is handed out with its fault.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Read};
 
 use super::Reading;
+use super::cells::Origin;
+use super::convert::Row;
+use super::values::{MAX_COLUMNS, beginning, quoted, too_many_columns};
+use crate::error::{Error, Kind, Result};
+use crate::format::unreadable_text;
+
+/// The maximum size of a row with the empty rows before it, in bytes.
+const MAX_ROW: usize = 128 << 20;
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// True for the `start` of a table. A file without the name of a table must have a header with ids, or with names of
 /// properties if the user lets ids be derived.
 pub(super) fn is_csv(start: &[u8], key: &str, reading: &Reading) -> bool {
-    let start = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(start);
+    let start = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(start);
     if let Some(b'{' | b'[') = start.trim_ascii_start().first() {
         return false;
     }
-    has_name_of_table(key) || is_header(start, reading)
+    matches!(extension(key).as_str(), "csv" | "tsv") || is_header(start, reading)
 }
 
-fn has_name_of_table(key: &str) -> bool {
-    let name = Path::new(key);
-    let name = match name.extension().and_then(|it| it.to_str()) {
-        Some("gz" | "zst" | "lz4") => name.with_extension(""),
-        _ => name.to_owned(),
-    };
-    let extension = name.extension().and_then(|it| it.to_str());
-    extension.is_some_and(|it| it.eq_ignore_ascii_case("csv") || it.eq_ignore_ascii_case("tsv"))
+/// The extension of a file in lower case, before that of its compression.
+pub(super) fn extension(key: &str) -> String {
+    let mut parts = key.rsplit('.').take(key.matches('.').count());
+    let found = parts.find(|part| !matches!(*part, "gz" | "zst" | "lz4"));
+    found.unwrap_or_default().to_ascii_lowercase()
 }
 
 fn is_header(start: &[u8], reading: &Reading) -> bool {
-    let mut table = csv::ReaderBuilder::new()
-        .delimiter(separator(start))
-        .from_reader(start);
-    let Ok(names) = table.headers() else {
+    let Ok(Table { names, .. }) = Table::open(start) else {
         return false;
     };
-    let names: Vec<&str> = names.iter().map(str::trim).collect();
-    let is_id = |name: &&str| match &reading.id_column {
+    let is_id = |name: &String| match &reading.id_column {
         Some(column) => name == column,
-        None => matches!(*name, "id" | "uuid"),
+        None => name.eq_ignore_ascii_case("id") || name.eq_ignore_ascii_case("uuid"),
     };
-    let is_property = |name: &&str| {
+    let is_property = |name: &String| {
         let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
-        !name.is_empty() && name.chars().all(is_letter)
+        name.chars().all(is_letter)
     };
     names.iter().any(is_id)
         || reading.derive_ids && names.len() > 1 && names.iter().all(is_property)
 }
 
-/// The character that separates the fields of the header.
-pub(super) fn separator(start: &[u8]) -> u8 {
-    let header = start.split(|byte| *byte == b'\n').next().unwrap_or(start);
-    let count = |separator: &u8| header.iter().filter(|byte| *byte == separator).count();
-    // The comma wins a draw.
-    [b'\t', b';', b',']
-        .into_iter()
-        .max_by_key(count)
-        .unwrap_or(b',')
+/// The character that separates the cells of the header, or those below a title.
+fn separator(start: &[u8]) -> u8 {
+    let lines = start.split(|byte| matches!(byte, b'\n' | b'\r'));
+    for line in lines.filter(|line| !line.trim_ascii().is_empty()).take(3) {
+        let outside = || line.split(|byte| *byte == b'"').step_by(2).flatten();
+        let count = |separator: &u8| outside().filter(|byte| *byte == separator).count();
+        // The comma wins a draw.
+        let best = b"|\t;,".iter().copied().max_by_key(count).unwrap_or(b',');
+        if count(&best) > 0 || !line.trim_ascii().contains(&b' ') {
+            return best;
+        }
+    }
+    b','
+}
+
+/// Reads the rows of a table.
+pub(super) struct Table<R> {
+    input: BufReader<R>,
+    separator: u8,
+    /// True if a blank follows every separator of the header; such blanks are no part of the cells.
+    is_padded: bool,
+    pub names: Vec<String>,
+    /// The line of the header.
+    header: u64,
+    /// The line that is read, and the one in which the last row began.
+    line: u64,
+    row_line: u64,
+    /// The cells of the last row, one after another, and where each ends.
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+    /// The size of the row so far, with the empty rows before it.
+    size: usize,
+    is_first: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    CellStart,
+    Unquoted,
+    Quoted,
+    /// After a quote in a quoted cell: it ends the cell, unless another one follows.
+    AfterQuote,
+    /// Among blanks after a quoted cell.
+    Closed,
+}
+
+impl<R: Read> Table<R> {
+    /// Reads the header.
+    pub fn open(input: R) -> Result<Self> {
+        let mut input = BufReader::with_capacity(64 << 10, input);
+        let start = input
+            .fill_buf()
+            .map_err(|cause| unreadable_text(cause, 0))?;
+        let text = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(start);
+        // Excel understands a first line that names the separator.
+        let (separator, rest) = match text {
+            [b's', b'e', b'p', b'=', separator, b'\r' | b'\n', ..] => (*separator, &text[5..]),
+            _ => (separator(text), text),
+        };
+        let skipped = start.len() - rest.len();
+        input.consume(skipped);
+        let mut table = Table {
+            input,
+            separator,
+            is_padded: false,
+            names: Vec::new(),
+            header: 0,
+            line: 1,
+            row_line: 1,
+            bytes: Vec::new(),
+            ends: Vec::new(),
+            size: 0,
+            is_first: true,
+        };
+        if table.read_filled_row()? {
+            table.take_header()?;
+        }
+        Ok(table)
+    }
+
+    fn take_header(&mut self) -> Result<()> {
+        let cells = self.cells()?;
+        let is_padded = cells.len() > 1 && cells[1..].iter().all(|cell| cell.starts_with(' '));
+        let (mut names, mut seen) = (Vec::new(), BTreeSet::new());
+        for (index, cell) in cells.iter().enumerate() {
+            let name = match cell.trim() {
+                "" if index > 0 => format!("column {}", index + 1),
+                name if is_padded => name.trim_matches('"').to_owned(),
+                name => name.to_owned(),
+            };
+            if !seen.insert(name.clone()) {
+                let message = format!("the header has the column `{}` twice", beginning(&name));
+                return Err(Error::new(Kind::Incompatible, message));
+            }
+            names.push(name);
+        }
+        // Only a header with a single name may be a title.
+        self.is_first = cells[1..].iter().all(|cell| cell.trim().is_empty());
+        (self.names, self.is_padded, self.header) = (names, is_padded, self.row_line);
+        Ok(())
+    }
+
+    /// Takes the next row as a JSON object of texts; false at the end. An empty cell has no value.
+    pub fn next(&mut self, row: &mut Row) -> Result<bool> {
+        if !self.read_filled_row()? {
+            return Ok(false);
+        }
+        let may_follow_title = std::mem::take(&mut self.is_first);
+        let (cells, header) = (self.cells()?, self.header);
+        let filled = cells
+            .iter()
+            .rposition(|cell| !cell.trim().is_empty())
+            .map_or(0, |at| at + 1);
+        if may_follow_title && filled > 1 {
+            let title = beginning(&self.names[0]);
+            return Err(Error::new(
+                Kind::Incompatible,
+                format!("line {header} (`{title}`) is not a header"),
+            )
+            .with_hint("remove the lines above the names of the columns"));
+        }
+        let (count, wanted) = (cells.len(), self.names.len());
+        row.fault = (count < wanted || filled > wanted).then(|| {
+            format!("the row has {count} cells, but the header in line {header} has {wanted}")
+        });
+        (row.origin, row.number) = (Origin::Text(self.separator), self.row_line);
+        row.text.clear();
+        row.text.push('{');
+        for (name, cell) in self
+            .names
+            .iter()
+            .zip(cells)
+            .filter(|(_, cell)| !cell.is_empty())
+        {
+            row.text.push_str(if row.text.len() > 1 { "," } else { "" });
+            row.text.push_str(&quoted(name));
+            row.text.push(':');
+            row.text.push_str(&quoted(cell));
+        }
+        row.text.push('}');
+        Ok(true)
+    }
+
+    fn cells(&self) -> Result<Vec<&str>> {
+        let starts = std::iter::once(&0).chain(&self.ends);
+        let cells = starts
+            .zip(&self.ends)
+            .map(|(start, end)| std::str::from_utf8(&self.bytes[*start..*end]));
+        cells.collect::<Result<_, _>>().map_err(|_| {
+            Error::new(
+                Kind::Incompatible,
+                format!("line {} is not UTF-8", self.row_line),
+            )
+            .with_hint("save the file as UTF-8; Excel calls that `CSV UTF-8`")
+        })
+    }
+
+    fn read_filled_row(&mut self) -> Result<bool> {
+        self.size = 0;
+        loop {
+            let has_more = self.read_row()?;
+            // Old programs end a file with Ctrl-Z.
+            let is_empty = matches!(self.bytes.trim_ascii(), [] | [0x1a]);
+            if !is_empty || !has_more {
+                return Ok(!is_empty);
+            }
+            // An empty row takes as long as many bytes of a cell.
+            self.size += 16;
+        }
+    }
+
+    /// Reads the cells of one row; false if the text ends with it.
+    fn read_row(&mut self) -> Result<bool> {
+        self.bytes.clear();
+        self.ends.clear();
+        self.row_line = self.line;
+        let (mut place, mut opened) = (Place::CellStart, self.line);
+        loop {
+            if self.size > MAX_ROW {
+                let message = format!(
+                    "the row in line {} is longer than {} MiB, or follows millions of empty rows",
+                    self.row_line,
+                    MAX_ROW >> 20
+                );
+                return Err(Error::new(Kind::Incompatible, message));
+            }
+            if matches!(place, Place::Quoted | Place::Unquoted) {
+                self.copy_plain(if place == Place::Quoted {
+                    b'"'
+                } else {
+                    self.separator
+                })?;
+            }
+            let Some(byte) = self.peek()? else {
+                self.ends.push(self.bytes.len());
+                return if place == Place::Quoted {
+                    Err(not_closed(opened))
+                } else {
+                    Ok(false)
+                };
+            };
+            self.input.consume(1);
+            self.size += 1;
+            let ends_line = byte == b'\n' || byte == b'\r' && self.peek()? != Some(b'\n');
+            self.line += u64::from(ends_line);
+            place = match (place, byte) {
+                (Place::CellStart, b'"') => {
+                    opened = self.line;
+                    Place::Quoted
+                }
+                (Place::Quoted, b'"') => Place::AfterQuote,
+                (Place::Quoted, _) | (Place::AfterQuote, b'"') => {
+                    self.bytes.push(byte);
+                    Place::Quoted
+                }
+                _ if ends_line || byte == self.separator => {
+                    self.ends.push(self.bytes.len());
+                    if self.ends.len() > MAX_COLUMNS {
+                        return Err(too_many_columns());
+                    }
+                    if ends_line {
+                        return Ok(true);
+                    }
+                    Place::CellStart
+                }
+                (_, b'\r') => place,
+                (Place::CellStart, b' ') if self.is_padded => place,
+                (Place::AfterQuote | Place::Closed, b' ') => Place::Closed,
+                (Place::AfterQuote | Place::Closed, _) => return Err(not_closed(opened)),
+                _ => {
+                    self.bytes.push(byte);
+                    Place::Unquoted
+                }
+            };
+        }
+    }
+
+    /// Copies the buffered bytes before the next `end` or line end.
+    fn copy_plain(&mut self, end: u8) -> Result<()> {
+        self.peek()?;
+        let buffer = self.input.buffer();
+        let count = memchr::memchr3(end, b'\r', b'\n', buffer).unwrap_or(buffer.len());
+        self.bytes.extend_from_slice(&buffer[..count]);
+        // A zero byte takes six bytes in JSON.
+        self.size += count + 5 * memchr::memchr_iter(0, &buffer[..count]).count();
+        self.input.consume(count);
+        Ok(())
+    }
+
+    fn peek(&mut self) -> Result<Option<u8>> {
+        let line = self.line;
+        let buffer = self.input.fill_buf().map_err(|cause| {
+            unreadable_text(cause, self.size as u64).within(format_args!("line {line}"))
+        })?;
+        Ok(buffer.first().copied())
+    }
+}
+
+fn not_closed(line: u64) -> Error {
+    let message = format!(
+        "a cell in line {line} starts with a quote and does not end with one; quotes within a quoted cell must be doubled"
+    );
+    Error::new(Kind::Difference, message)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_quoted_cell_must_end_with_a_quote() {
+        for (text, wrong_line) in [
+            ("a,'b,\n''c'' '\r\n'',5' disk,'d'", None),
+            ("a,b\n1,'b\n2,c\n", Some(2)),
+            ("a,b\n1,'b\n2,'c'\n", Some(2)),
+            ("'Hi' she said", Some(1)),
+            ("a\n\n'b''", Some(3)),
+        ] {
+            let text = text.replace('\'', "\"");
+            let read = Table::open(text.as_bytes()).and_then(|mut table| {
+                while table.next(&mut Row::default())? {}
+                Ok(())
+            });
+            let expected = wrong_line.map(|line| not_closed(line).to_string());
+            assert_eq!(read.err().map(|it| it.to_string()), expected, "{text}");
+        }
+    }
 
     #[test]
     fn tables_are_recognised_by_their_header_or_their_name() {

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
 use crate::error::{Error, Kind, Result};
-use crate::model::{DataType, ObjectId, PropertyType};
+use crate::model::ObjectId;
 use crate::pipe::decode_vector;
 
 /// What the Python client keeps beside the properties of an object.
@@ -21,6 +21,11 @@ const CLIENT_METADATA: [&str; 8] = [
     "is_consistent",
     "rerank_score",
 ];
+
+/// The maximum number of columns of a table, or of members of an object.
+pub(super) const MAX_COLUMNS: usize = 10_000;
+/// The maximum number of elements of a list, or of members at any depth.
+const MAX_ELEMENTS: usize = 4_000_000;
 
 pub(super) type Member<'a> = (Cow<'a, str>, &'a str);
 
@@ -54,8 +59,43 @@ pub(super) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
+pub(super) fn too_many_columns() -> Error {
+    let message = format!("a row has more than {MAX_COLUMNS} columns");
+    Error::new(Kind::Incompatible, message)
+}
+
+/// The first of these names, for a message.
+pub(super) fn some_of<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> String {
+    const NAMED: usize = 30;
+    let others = (names.len() > NAMED).then(|| "others".to_owned());
+    let names = names
+        .take(NAMED)
+        .map(|name| format!("`{}`", beginning(name)));
+    names.chain(others).collect::<Vec<_>>().join(", ")
+}
+
 /// The members of a JSON object, in order.
 pub(super) fn members_of(text: &str) -> Result<Vec<Member<'_>>> {
+    parts_of(text, '{', "an object")
+}
+
+/// The elements of a JSON list.
+pub(super) fn elements_of(text: &str) -> Result<Vec<&str>> {
+    let parts = parts_of(text, '[', "a list")?;
+    Ok(parts.into_iter().map(|(_, value)| value).collect())
+}
+
+fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<Member<'t>>> {
+    fn push<'a, E: serde::de::Error>(all: &mut Vec<Member<'a>>, part: Member<'a>) -> Result<(), E> {
+        all.push(part);
+        match all.len() > MAX_ELEMENTS {
+            true => Err(E::custom(format_args!(
+                "it has more than {MAX_ELEMENTS} values"
+            ))),
+            false => Ok(()),
+        }
+    }
+
     struct All<'a>(Vec<Member<'a>>);
 
     impl<'de: 'a, 'a> Deserialize<'de> for All<'a> {
@@ -73,29 +113,36 @@ pub(super) fn members_of(text: &str) -> Result<Vec<Member<'_>>> {
                     while let Some((Name(name), value)) =
                         map.next_entry::<Name<'de>, &'de RawValue>()?
                     {
-                        all.push((name, value.get()));
+                        push(&mut all, (name, value.get()))?;
+                    }
+                    Ok(all)
+                }
+
+                fn visit_seq<A: SeqAccess<'de>>(
+                    self,
+                    mut list: A,
+                ) -> Result<Self::Value, A::Error> {
+                    let mut all = Vec::new();
+                    while let Some(value) = list.next_element::<&'de RawValue>()? {
+                        push(&mut all, ("".into(), value.get()))?;
                     }
                     Ok(all)
                 }
             }
-            deserializer.deserialize_map(Each).map(All)
+            deserializer.deserialize_any(Each).map(All)
         }
     }
 
     #[derive(serde::Deserialize)]
     struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
+    if !text.trim_start().starts_with(start) {
+        return Err(Error::new(Kind::Difference, format!("it is not {what}")));
+    }
     let All(all) = serde_json::from_str(text).map_err(|cause| {
-        Error::new(Kind::Difference, format!("it is not an object: {cause}")).with_cause(cause)
+        Error::new(Kind::Difference, format!("it is not {what}: {cause}")).with_cause(cause)
     })?;
     Ok(all)
-}
-
-/// True for a JSON object whose members have names as the server stores those of properties.
-pub(super) fn has_stored_names(value: &str) -> bool {
-    let is_stored =
-        |(name, _): &Member<'_>| !name.starts_with(|first: char| first.is_ascii_uppercase());
-    members_of(value).is_ok_and(|members| members.iter().all(is_stored))
 }
 
 /// The vectors of a JSON object by name, without those that are null.
@@ -125,11 +172,6 @@ pub(super) fn is_map_of_vectors(value: &str) -> bool {
         })
 }
 
-/// A list that was written as text, as tables have it.
-pub(super) fn is_quoted_list(value: &str) -> bool {
-    value.starts_with("\"[")
-}
-
 /// Why this JSON value is not a vector. Lists of small numbers are not decoded for that, because it would take too long.
 pub(super) fn vector_refusal(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
@@ -141,11 +183,6 @@ pub(super) fn vector_refusal(json: &str) -> Option<String> {
     }
     let error = decode_vector(json, &mut Vec::new()).err()?;
     Some(format!("its vector is invalid: {}", error.message()))
-}
-
-/// `vector_NAME` with a list of numbers, as in tables made of objects.
-pub(super) fn is_vector_column(name: &str, value: &str) -> bool {
-    name.len() > "vector_".len() && name.starts_with("vector_") && value.starts_with('[')
 }
 
 pub(super) fn is_client_metadata(value: &str) -> bool {
@@ -166,27 +203,6 @@ pub(super) fn number(value: &str) -> Option<&str> {
 /// Text without its quotes, and anything else as it is spelled.
 pub(super) fn plain_text(value: &str) -> String {
     serde_json::from_str(value).unwrap_or_else(|_| value.to_owned())
-}
-
-/// The JSON of a cell that holds more than text; `None` if it is text, or does not fit its type.
-pub(super) fn typed_cell(cell: &str, property: &PropertyType) -> Option<String> {
-    let cell = cell.trim();
-    let json = match &property.data_type {
-        _ if property.is_list => cell.starts_with('[').then_some(cell),
-        DataType::Int | DataType::Number => cell
-            .starts_with(|first: char| first == '-' || first.is_ascii_digit())
-            .then_some(cell),
-        DataType::Boolean => ["true", "false"]
-            .into_iter()
-            .find(|word| cell.eq_ignore_ascii_case(word)),
-        DataType::Object
-        | DataType::GeoCoordinates
-        | DataType::PhoneNumber
-        | DataType::Reference(_) => cell.starts_with(['{', '[']).then_some(cell),
-        _ => None,
-    }?;
-    let _: serde::de::IgnoredAny = serde_json::from_str(json).ok()?;
-    Some(json.to_owned())
 }
 
 /// Enough of a text to find it by.

@@ -1,0 +1,375 @@
+//! The one conversion from a value of a file to a property or a vector.
+//!
+//! The result has exactly the value of the file. Where that is impossible, or the spelling has two meanings, the error
+//! shows the value and says what would help. Such an error costs one object.
+
+use base64_simd::STANDARD;
+
+use super::numbers::{Number, may_have_thousands};
+use super::reading::VectorType;
+use super::values::{Line, beginning, elements_of, members_of, plain_text, quoted, vector_refusal};
+use super::{dates, lists};
+use crate::format::parquet::Tagged;
+use crate::model::{DataType, PropertyType};
+
+/// How programs write a missing value. In a property of type `text` these words are text.
+const MISSING: [&str; 9] = ["", "null", "\\N", "none", "nan", "nat", "na", "n/a", "<na>"];
+
+/// Values are converted down to this depth; the server accepts no deeper ones.
+const MAX_DEPTH: u8 = 128;
+
+/// Where a value comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Origin {
+    #[default]
+    Json,
+    /// The export of a server.
+    Server,
+    /// A table of text with this separator.
+    Text(u8),
+    Parquet,
+}
+
+impl Origin {
+    pub fn is_table(self) -> bool {
+        matches!(self, Origin::Text(_) | Origin::Parquet)
+    }
+}
+
+/// How the values of one object are converted.
+#[derive(Clone, Copy)]
+pub(super) struct Conversion {
+    pub origin: Origin,
+    pub coerce_dates: bool,
+    pub vector_type: Option<VectorType>,
+    /// True if the object has the form of the server's own, with `properties`.
+    pub is_of_server: bool,
+    /// How many lists and objects are around the value.
+    pub depth: u8,
+}
+
+/// JSON text, or why the value has none.
+type Converted = Result<String, String>;
+
+impl Conversion {
+    fn tagged(self, json: &str) -> Option<Tagged> {
+        Tagged::parse(json).filter(|_| self.origin == Origin::Parquet)
+    }
+
+    /// The value as a property of this type, or in its natural form if it has none. `null` is no value.
+    pub fn property(mut self, json: &str, property: Option<&PropertyType>) -> Converted {
+        self.depth += 1;
+        if self.depth > MAX_DEPTH {
+            return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
+        }
+        let tagged = self.tagged(json);
+        match tagged {
+            Some(Tagged::Unreadable(reason)) => return Err(reason),
+            Some(Tagged::F32(bytes)) => return self.property(&float_list(&bytes, 4)?, property),
+            Some(Tagged::F64(bytes)) => return self.property(&float_list(&bytes, 8)?, property),
+            _ if json == "null" => return Ok(json.to_owned()),
+            _ => {}
+        }
+        let Some(property) = property else {
+            return self.natural(json, tagged);
+        };
+        if !property.is_list {
+            return self.one(json, property);
+        }
+        let text = self.text(json)?;
+        if is_missing(&text) {
+            return Ok("null".to_owned());
+        }
+        let list = lists::as_json(&text).map_err(|reason| shown(&text, reason))?;
+        // A list in a cell has its own separators, whatever those of the table are.
+        let inner = match self.origin {
+            Origin::Text(_) => Conversion {
+                origin: Origin::Json,
+                ..self
+            },
+            _ => self,
+        };
+        each(&list, |element| match inner.one(element, property)? {
+            value if value == "null" => Err(shown(&text, "lacks a value, which a list cannot do")),
+            value => Ok(value),
+        })
+    }
+
+    fn natural(self, json: &str, tagged: Option<Tagged>) -> Converted {
+        match tagged {
+            Some(Tagged::Bytes(bytes)) => Ok(quoted(&STANDARD.encode_to_string(bytes))),
+            Some(Tagged::Day(day)) => Ok(quoted(&format!("{day}T00:00:00Z"))),
+            Some(_) => self.text(json).map(|text| quoted(&text)),
+            None if self.origin != Origin::Parquet => Ok(json.to_owned()),
+            None if json.starts_with('[') => each(json, |element| self.property(element, None)),
+            None if json.starts_with('{') => self.object(json, &[]),
+            None => Ok(json.to_owned()),
+        }
+    }
+
+    /// The value as text: a string without its quotes, bytes as UTF-8, anything else as it is spelled.
+    pub fn text(self, json: &str) -> Converted {
+        match self.tagged(json) {
+            Some(Tagged::Bytes(bytes)) => String::from_utf8(bytes).map_err(|_| {
+                "the bytes are not UTF-8 text; declare the property as `blob`".to_owned()
+            }),
+            Some(Tagged::Uuid(uuid)) => Ok(uuid.to_string()),
+            Some(Tagged::Day(day)) => Ok(day),
+            Some(Tagged::Unreadable(reason)) => Err(reason),
+            _ => Ok(plain_text(json)),
+        }
+    }
+
+    fn one(self, json: &str, property: &PropertyType) -> Converted {
+        let tagged = self.tagged(json);
+        let is_nested = tagged.is_none() && json.starts_with(['[', '{']);
+        match (&property.data_type, tagged) {
+            _ if json == "null" => Ok(json.to_owned()),
+            (_, Some(Tagged::F32(_) | Tagged::F64(_))) => Err("it is a list in a list".to_owned()),
+            (DataType::Text, None) if json.starts_with('"') => Ok(json.to_owned()),
+            (DataType::Text, _) if is_nested => Err(shown(
+                json,
+                "is not text; declare the property as a list or as `object`",
+            )),
+            (DataType::Text, _) => self.text(json).map(|text| quoted(&text)),
+            (DataType::Blob | DataType::BlobHash, Some(Tagged::Uuid(uuid))) => {
+                Ok(quoted(&STANDARD.encode_to_string(uuid.as_bytes())))
+            }
+            (DataType::Uuid, Some(Tagged::Bytes(bytes))) if bytes.len() == 16 => {
+                let uuid = uuid::Uuid::from_slice(&bytes).map_err(|cause| cause.to_string())?;
+                Ok(quoted(&uuid.to_string()))
+            }
+            (DataType::Blob | DataType::BlobHash, tagged @ Some(Tagged::Bytes(_)))
+            | (DataType::Date, tagged @ Some(Tagged::Day(_)))
+            | (DataType::Other(_), tagged) => self.natural(json, tagged),
+            _ => {
+                let text = self.text(json)?;
+                let is_blob = matches!(property.data_type, DataType::Blob | DataType::BlobHash);
+                if is_missing(&text) && !is_blob {
+                    return Ok("null".to_owned());
+                }
+                self.parsed(text.trim(), property)
+            }
+        }
+    }
+
+    /// Reads a value that is not text.
+    fn parsed(self, text: &str, property: &PropertyType) -> Converted {
+        let wrong = |reason: &str| shown(text, reason);
+        match &property.data_type {
+            DataType::Int | DataType::Number => self
+                .number(text, &property.data_type)
+                .map_err(|reason| wrong(&reason)),
+            DataType::Boolean => match text.to_ascii_lowercase().as_str() {
+                "true" | "t" | "yes" | "y" | "1" | "1.0" => Ok("true".to_owned()),
+                "false" | "f" | "no" | "n" | "0" | "0.0" => Ok("false".to_owned()),
+                _ => Err(wrong("is not a boolean; write true or false")),
+            },
+            DataType::Date => match dates::complete(text) {
+                Some(date) if date.is_assumed && !self.coerce_dates => Err(wrong(
+                    "lacks the time or the zone of an RFC3339 date; pass --coerce-dates for midnight and UTC",
+                )),
+                Some(date) => Ok(quoted(&date.text)),
+                None => Err(wrong(
+                    "is not an RFC3339 date; write year, month and day, such as 2024-03-05T10:30:00Z",
+                )),
+            },
+            DataType::Uuid => match uuid::Uuid::parse_str(text) {
+                Ok(uuid) => Ok(quoted(&uuid.to_string())),
+                Err(_) => Err(wrong("is not a UUID")),
+            },
+            DataType::Blob | DataType::BlobHash => match STANDARD.check(text.as_bytes()) {
+                Err(_) if property.data_type == DataType::Blob => Err(wrong("is not base64")),
+                _ => Ok(quoted(text)),
+            },
+            DataType::Reference(_) if text.starts_with('[') && elements_of(text).is_ok() => {
+                self.natural(text, None)
+            }
+            DataType::Reference(targets) => {
+                let meant = targets.first().and_then(DataType::meant_by);
+                let meant = meant.map(|hint| format!("; {hint}")).unwrap_or_default();
+                Err(wrong(&format!(
+                    "is not a list of references in JSON{meant}"
+                )))
+            }
+            _ => self.object(text, &property.nested),
+        }
+    }
+
+    fn number(self, text: &str, data_type: &DataType) -> Converted {
+        if self.origin == Origin::Text(b';') && may_have_thousands(text) {
+            return Err("is ambiguous in a table with semicolons: the point may separate thousands; write it without the point, or with another number of decimals".to_owned());
+        }
+        let number = Number::parse(text)?;
+        match data_type {
+            DataType::Int => number.as_int().or_else(|reason| {
+                // The server itself writes a large integer with the digits of its f64 and zeros.
+                let is_own = text
+                    .parse::<i128>()
+                    .is_ok_and(|it| it.unsigned_abs() < 9_223_372_036_854_776_001);
+                let is_own = self.is_of_server && is_own && number.as_float().is_ok();
+                is_own.then(|| text.to_owned()).ok_or(reason)
+            }),
+            _ => number.as_float().map(|shortest| {
+                let is_json = serde_json::from_str::<serde_json::Number>(text).is_ok();
+                if is_json { text.to_owned() } else { shortest }
+            }),
+        }
+    }
+
+    fn object(self, json: &str, nested: &[PropertyType]) -> Converted {
+        let members = members_of(json).map_err(|_| shown(json, "is not an object in JSON"))?;
+        let inner = match self.origin {
+            Origin::Text(_) => Conversion {
+                origin: Origin::Json,
+                ..self
+            },
+            _ => self,
+        };
+        let mut object = Line::default();
+        for (name, value) in members {
+            let property = nested.iter().find(|property| property.name == name);
+            let value = inner.property(value, property);
+            let value = value.map_err(|reason| format!("`{}`: {reason}", beginning(&name)))?;
+            object.raw(&name, Some(&value));
+        }
+        Ok(object.close())
+    }
+
+    /// The value as a vector in one of the forms of our lines.
+    pub fn vector(self, json: &str) -> Converted {
+        let vector = match self.tagged(json) {
+            Some(Tagged::F32(bytes)) => of_bytes(&bytes, VectorType::F32)?,
+            Some(Tagged::F64(bytes)) => of_bytes(&bytes, VectorType::F64)?,
+            Some(Tagged::Bytes(bytes)) => of_bytes(&bytes, self.bytes_type())?,
+            Some(Tagged::Uuid(uuid)) => of_bytes(uuid.as_bytes(), self.bytes_type())?,
+            Some(_) => return Err(shown(&self.text(json)?, "is not a vector")),
+            None if json.starts_with('"') => self.vector_in_text(json)?,
+            None => json.to_owned(),
+        };
+        vector_refusal(&vector).map_or(Ok(vector), Err)
+    }
+
+    fn bytes_type(self) -> VectorType {
+        self.vector_type.unwrap_or(VectorType::F32)
+    }
+
+    /// True if the value is bytes, whose type of numbers the file does not tell.
+    pub fn is_bytes(self, json: &str) -> bool {
+        matches!(self.tagged(json), Some(Tagged::Bytes(_) | Tagged::Uuid(_)))
+    }
+
+    fn vector_in_text(self, json: &str) -> Converted {
+        let text = plain_text(json);
+        let text = text.trim();
+        if is_missing(text) {
+            return Ok("null".to_owned());
+        }
+        if text.starts_with("{\"") && members_of(text).is_ok() {
+            return Ok(text.to_owned());
+        }
+        if !text.starts_with(['[', '(', '{']) {
+            let bytes = STANDARD.decode_to_vec(text);
+            let bytes = bytes.map_err(|_| {
+                shown(
+                    text,
+                    "is not a vector; write it as a list, such as [0.5, 1]",
+                )
+            })?;
+            return of_bytes(&bytes, self.bytes_type());
+        }
+        let list = lists::as_json(text).map_err(|reason| shown(text, reason))?;
+        if !list.contains('"') || list == text {
+            return Ok(list);
+        }
+        // numpy writes `1.` and `1.e-05`, which are no numbers in JSON.
+        let number = |(index, part): (usize, &str)| match part.parse::<f64>() {
+            _ if index % 2 == 0 => Ok(part.to_owned()),
+            Ok(number) if number.is_finite() => {
+                Ok(zmij::Buffer::new().format_finite(number).to_owned())
+            }
+            _ => Err(shown(part, "is not a finite number")),
+        };
+        list.split('"').enumerate().map(number).collect()
+    }
+}
+
+fn is_missing(text: &str) -> bool {
+    MISSING
+        .iter()
+        .any(|word| text.trim().eq_ignore_ascii_case(word))
+}
+
+fn shown(value: &str, reason: &str) -> String {
+    format!("`{}` {reason}", beginning(value).replace(['\r', '\n'], " "))
+}
+
+/// Converts each element of a JSON list.
+fn each(list: &str, convert: impl Fn(&str) -> Converted) -> Converted {
+    let elements = elements_of(list).map_err(|error| shown(list, error.message()))?;
+    let converted: Result<Vec<String>, String> = elements.into_iter().map(convert).collect();
+    Ok(format!("[{}]", converted?.join(",")))
+}
+
+fn array<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    bytes.try_into().unwrap_or([0; N])
+}
+
+/// Floats of `size` bytes each as a JSON list.
+fn float_list(bytes: &[u8], size: usize) -> Converted {
+    let spelled = |bytes: &[u8]| {
+        let mut buffer = zmij::Buffer::new();
+        let text = match size {
+            4 => buffer.format(f32::from_le_bytes(array(bytes))),
+            _ => buffer.format(f64::from_le_bytes(array(bytes))),
+        };
+        match text {
+            "NaN" | "inf" | "-inf" => Err(shown(text, "in the list is not a finite number")),
+            text => Ok(text.to_owned()),
+        }
+    };
+    let numbers: Result<Vec<String>, String> = bytes.chunks_exact(size).map(spelled).collect();
+    Ok(format!("[{}]", numbers?.join(",")))
+}
+
+/// Numbers of this type as base64 of f32. Those of double precision are rounded as the server rounds them.
+fn of_bytes(bytes: &[u8], vector_type: VectorType) -> Converted {
+    let (size, read): (usize, fn(&[u8]) -> f32) = match vector_type {
+        VectorType::I8 => (1, |it| f32::from(i8::from_le_bytes(array(it)))),
+        VectorType::F16 => (2, |it| half(u16::from_le_bytes(array(it)))),
+        VectorType::Bf16 => (2, |it| {
+            f32::from_bits(u32::from(u16::from_le_bytes(array(it))) << 16)
+        }),
+        VectorType::F32 => (4, |it| f32::from_le_bytes(array(it))),
+        VectorType::F64 => (8, |it| f64::from_le_bytes(array(it)) as f32),
+    };
+    if !bytes.len().is_multiple_of(size) {
+        let count = bytes.len();
+        return Err(format!(
+            "{count} bytes are no vector with {size} bytes for each number; pass --vector-type"
+        ));
+    }
+    if vector_type == VectorType::F32 {
+        return Ok(format!("\"{}\"", STANDARD.encode_to_string(bytes)));
+    }
+    let numbers = bytes.chunks_exact(size).map(read);
+    if numbers.clone().any(f32::is_infinite) {
+        return Err("a number of the vector is infinite, or too large for f32".to_owned());
+    }
+    of_bytes(
+        &numbers.flat_map(f32::to_le_bytes).collect::<Vec<u8>>(),
+        VectorType::F32,
+    )
+}
+
+/// The value of an IEEE 754 number of half precision.
+fn half(bits: u16) -> f32 {
+    let (exponent, fraction) = (i32::from(bits >> 10 & 0x1f), f32::from(bits & 0x3ff));
+    let size = match exponent {
+        0 => fraction / 16_777_216.0,
+        31 if fraction == 0.0 => f32::INFINITY,
+        31 => f32::NAN,
+        _ => (1024.0 + fraction) * 2_f32.powi(exponent - 25),
+    };
+    if bits >> 15 == 0 { size } else { -size }
+}

@@ -1,0 +1,121 @@
+//! Lists in a cell of text, as Python, numpy and PostgreSQL print them.
+
+use std::iter::Peekable;
+use std::str::Chars;
+
+use super::values::quoted;
+
+/// Rows of a multi-vector are the deepest lists.
+const MAX_DEPTH: usize = 2;
+
+/// The list as JSON. An element without quotes stays a number if it is one, and is text otherwise.
+pub(super) fn as_json(text: &str) -> Result<String, &'static str> {
+    let text = text.trim();
+    if text.starts_with('[') && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok() {
+        return Ok(text.to_owned());
+    }
+    let (mut letters, mut json) = (text.chars().peekable(), String::new());
+    let (mut is_cut, depth) = (false, 1);
+    let read = list(&mut letters, &mut json, &mut is_cut, depth);
+    if is_cut {
+        return Err(
+            "is shortened: `...` stands for lost numbers; write the file again with whole lists",
+        );
+    }
+    read.filter(|()| letters.next().is_none())
+        .map(|()| json)
+        .ok_or("is not a list; write it in JSON, such as [1, 2] or [\"a\", \"b\"]")
+}
+
+type Letters<'a> = Peekable<Chars<'a>>;
+
+fn list(
+    letters: &mut Letters<'_>,
+    json: &mut String,
+    is_cut: &mut bool,
+    depth: usize,
+) -> Option<()> {
+    let end = match letters.next().filter(|_| depth <= MAX_DEPTH)? {
+        '[' => ']',
+        '(' => ')',
+        '{' => '}',
+        _ => return None,
+    };
+    let is_postgres = end == '}';
+    json.push('[');
+    // Either commas or blanks separate the elements. Both in one list may be decimal commas.
+    let (mut count, mut commas) = (0, 0);
+    loop {
+        while letters.next_if(|it| it.is_whitespace()).is_some() {}
+        if letters.next_if_eq(&end).is_some() {
+            json.push(']');
+            return (commas == 0 && !is_postgres || commas + 1 >= count).then_some(());
+        }
+        json.push_str(if count > 0 { "," } else { "" });
+        match *letters.peek()? {
+            '[' | '{' => list(letters, json, is_cut, depth + 1)?,
+            '"' => json.push_str(&quoted(&in_quotes(letters, is_postgres)?)),
+            '\'' if !is_postgres => json.push_str(&quoted(&in_quotes(letters, false)?)),
+            _ => {
+                let is_part =
+                    |it: &char| ![',', end].contains(it) && (is_postgres || !it.is_whitespace());
+                let word: String = std::iter::from_fn(|| letters.next_if(is_part)).collect();
+                *is_cut |= word == "..." && !is_postgres;
+                json.push_str(&bare(word.trim_end(), is_postgres)?);
+            }
+        }
+        while letters.next_if(|it| it.is_whitespace()).is_some() {}
+        count += 1;
+        commas += usize::from(letters.next_if_eq(&',').is_some());
+    }
+}
+
+/// An element without quotes. Only PostgreSQL writes text in this way.
+fn bare(word: &str, is_postgres: bool) -> Option<String> {
+    // numpy 2 prints the elements of a Python list as `np.float32(0.5)`.
+    let typed = word
+        .strip_prefix("np.")
+        .and_then(|it| it.strip_suffix(')')?.split_once('('));
+    let word = typed
+        .filter(|_| !is_postgres)
+        .map_or(word, |(_, inner)| inner);
+    match word {
+        "" => None,
+        "NULL" => Some("null".to_owned()),
+        _ if serde_json::from_str::<serde_json::Number>(word).is_ok() => Some(word.to_owned()),
+        // A set of Python looks like an array of PostgreSQL.
+        _ if is_postgres => {
+            (!word.starts_with('\'') || !word.ends_with('\'')).then(|| quoted(word))
+        }
+        "None" => Some("null".to_owned()),
+        "True" | "False" => Some(word.to_lowercase()),
+        _ => word.parse::<f64>().ok().map(|_| quoted(word)),
+    }
+}
+
+fn in_quotes(letters: &mut Letters<'_>, is_postgres: bool) -> Option<String> {
+    let (quote, mut text) = (letters.next()?, String::new());
+    loop {
+        let letter = match letters.next()? {
+            letter if letter == quote => return Some(text),
+            '\\' if is_postgres => letters.next()?,
+            '\\' => match letters.next()? {
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                'x' => code(letters, 2)?,
+                'u' => code(letters, 4)?,
+                'U' => code(letters, 8)?,
+                letter @ ('\\' | '\'' | '"') => letter,
+                _ => return None,
+            },
+            letter => letter,
+        };
+        text.push(letter);
+    }
+}
+
+fn code(letters: &mut Letters<'_>, digits: usize) -> Option<char> {
+    let digits: String = letters.take(digits).collect();
+    char::from_u32(u32::from_str_radix(&digits, 16).ok()?)
+}

@@ -1,0 +1,83 @@
+//! Numbers as files spell them. The server keeps every number as f64; one that it would round is refused.
+
+/// Every decimal number with this many digits comes back from f64 unchanged.
+const SAFE_DIGITS: usize = 15;
+
+/// A finite number and the digits that it was written with.
+pub(super) struct Number {
+    value: f64,
+    /// Without zeros at both ends.
+    digits: String,
+}
+
+impl Number {
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let value = text.parse::<f64>().map_err(|_| not_a_number(text))?;
+        if !value.is_finite() {
+            return Err("is not a finite number, which the server cannot store".to_owned());
+        }
+        let digits = digits_of(text);
+        Ok(Number { value, digits })
+    }
+
+    /// The number as JSON, if these digits are those of an f64.
+    pub fn as_float(&self) -> Result<String, String> {
+        let count = self.digits.len();
+        let is_kept = count == 0
+            || count <= SAFE_DIGITS && self.value.is_normal()
+            || self.digits == digits_of(&format!("{:e}", self.value))
+            || count < 800 && self.digits == digits_of(&format!("{:.*e}", count - 1, self.value));
+        match is_kept {
+            true => Ok(zmij::Buffer::new().format_finite(self.value).to_owned()),
+            false => Err(rounded(self.value)),
+        }
+    }
+
+    /// The number as a JSON integer, if an f64 has exactly its value.
+    pub fn as_int(&self) -> Result<String, String> {
+        if self.value.fract() != 0.0 {
+            return Err("is not a whole number; declare the property as `number`".to_owned());
+        }
+        if self.value.abs() >= -(i64::MIN as f64) {
+            return Err("is too large for `int`; declare the property as `text`".to_owned());
+        }
+        let exact = self.value as i64;
+        let text = exact.to_string();
+        match digits_of(&text) == self.digits {
+            true => Ok(text),
+            false => Err(rounded(exact)),
+        }
+    }
+}
+
+fn digits_of(text: &str) -> String {
+    let mantissa = text.chars().take_while(|it| !matches!(it, 'e' | 'E'));
+    let digits: String = mantissa.filter(char::is_ascii_digit).collect();
+    digits.trim_matches('0').to_owned()
+}
+
+fn rounded(to: impl std::fmt::Display) -> String {
+    format!("would be rounded to {to} by the server; declare the property as `text` to keep it")
+}
+
+fn not_a_number(text: &str) -> String {
+    let is_part = |it: char| it.is_ascii_digit() || "+-.,' \u{a0}\u{202f}".contains(it);
+    let advice = match text.chars().all(is_part) {
+        true => {
+            "; write it with a decimal point, without a decimal comma or separators of thousands, such as 1234.5"
+        }
+        false => "",
+    };
+    format!("is not a number{advice}")
+}
+
+/// True for `1.000`, which is a thousand in countries whose tables have semicolons.
+pub(super) fn may_have_thousands(text: &str) -> bool {
+    let text = text.trim_start_matches(['-', '+']);
+    text.split_once('.').is_some_and(|(whole, rest)| {
+        (1..=3).contains(&whole.len())
+            && !whole.starts_with('0')
+            && rest.len() == 3
+            && rest.bytes().all(|it| it.is_ascii_digit())
+    })
+}

@@ -1,0 +1,70 @@
+//! Takes one object after another out of a list in a JSON text.
+
+use std::io::Read;
+
+use super::convert::Row;
+use crate::error::{Error, Kind, Result};
+use crate::format::Scanner;
+
+pub(super) type Text = Scanner<Box<dyn Read + Send>>;
+
+/// How the objects of a list stand one after another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Shape {
+    Array,
+    /// An object with one member each.
+    Map,
+    /// Without anything around them.
+    Lines,
+}
+
+/// Takes the object after the first `done` of a list, and its name if it has one; false at the end.
+pub(super) fn next_object(text: &mut Text, shape: Shape, done: u64, row: &mut Row) -> Result<bool> {
+    let end = match shape {
+        Shape::Array => Some(b']'),
+        Shape::Map => Some(b'}'),
+        Shape::Lines => None,
+    };
+    let next = text.peek_token()?;
+    if next == end {
+        if let Some(end) = end {
+            text.token(end)?;
+        }
+        return Ok(false);
+    }
+    if done > 0 && shape != Shape::Lines {
+        text.token(b',')?;
+    }
+    row.number = done + 1;
+    row.name.clear();
+    if shape == Shape::Map {
+        row.name = member_name(text)?;
+    }
+    let mut bytes = std::mem::take(&mut row.text).into_bytes();
+    text.value(&mut bytes)?;
+    row.text = String::from_utf8(bytes).map_err(|cause| {
+        Error::new(
+            Kind::Difference,
+            format!("object {} is not UTF-8", done + 1),
+        )
+        .with_hint("save the file as UTF-8")
+        .with_cause(cause.utf8_error())
+    })?;
+    Ok(true)
+}
+
+/// The name of the next member, with the colon behind it.
+pub(super) fn member_name(text: &mut Text) -> Result<String> {
+    let name = text.text()?;
+    let name = serde_json::from_str(&name).map_err(|cause| not_json(cause, text.position()))?;
+    text.token(b':')?;
+    Ok(name)
+}
+
+pub(super) fn not_json(cause: serde_json::Error, at: u64) -> Error {
+    Error::new(
+        Kind::Difference,
+        format!("the document is invalid near byte {at}: {cause}"),
+    )
+    .with_cause(cause)
+}
