@@ -76,7 +76,13 @@ fn the_printed_command_finishes_all_collections() {
     let shown = world.run(&format!("jobs show {}", run["run"].as_str().unwrap()));
     assert!(shown.with(0).stdout.contains("NightC"));
 
-    paste(&world, &ended, "elysiactl jobs resume").with(0);
+    let printed = paste(&world, &ended, "elysiactl jobs resume")
+        .with(0)
+        .stdout;
+    assert_eq!(
+        printed.lines().filter(|path| path.starts_with('/')).count(),
+        3
+    );
     let archives = world.archives("out");
     let collections: Vec<&str> = archives.iter().map(|name| &name[..6]).collect();
     assert_eq!(collections, ["NightA", "NightB", "NightC"]);
@@ -281,4 +287,105 @@ fn a_question_that_cannot_be_asked_is_shown() {
     for words in ["objects", "20", "cannot ask: "] {
         assert!(ended.stderr.contains(words), "{ended:#?}");
     }
+}
+
+const CLEAR: &str = "col clear NightA NightB --force --method by-id --batch-size 10 --workers 1";
+
+/// Kills a clear in its first collection, and returns the command that resumes it.
+fn killed_clear(world: &World, words: &str) -> String {
+    world.run_killed(words, 2, ("DELETE", "/v1/batch/objects"), Moment::Before);
+    format!("jobs resume {}", world.unfinished().unwrap())
+}
+
+#[test]
+fn a_refused_command_does_not_change_what_an_interrupted_run_does() {
+    for mistake in ["", "--resume", "--delete-schema"] {
+        let world = three_collections();
+        let resume = killed_clear(&world, &format!("{CLEAR} --backup-to out"));
+        let refused = world.run(&format!("col clear NightA NightB {mistake}"));
+        assert_ne!(refused.code, Some(0), "{refused:#?}");
+        world.run(&resume).with(0);
+        assert_eq!(world.archives("out").len(), 2, "{mistake}");
+        assert_eq!(world.store().count("NightB"), 0);
+        assert!(world.store().definition("NightB").is_some());
+    }
+}
+
+#[test]
+fn a_backup_with_other_options_does_not_change_an_interrupted_run() {
+    for mistake in ["", "--resume --format jsonl"] {
+        let world = three_collections();
+        let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast --verify --metrics-file job.prom";
+        let ended = interrupted(&world, "NightA", world.command(words));
+        world
+            .run(&format!("col backup Night* -o out {mistake}"))
+            .with(8);
+        std::fs::remove_file(world.at("job.prom")).unwrap();
+        let ended = paste(&world, &ended, "elysiactl jobs resume").with(0);
+        assert_eq!(
+            ended.stderr.matches("compare objects").count(),
+            3,
+            "{ended:#?}"
+        );
+        assert!(world.path().join("job.prom").exists());
+        assert_eq!(
+            world
+                .run("jobs ls --unfinished --json")
+                .with(0)
+                .json()
+                .len(),
+            1
+        );
+    }
+}
+
+#[test]
+fn a_resumed_clear_does_not_touch_a_collection_that_was_created_again() {
+    let world = three_collections();
+    let resume = killed_clear(&world, CLEAR);
+    world.run("col rm NightB --force").with(0);
+    world.store().fill("NightB", 7, 4, 2);
+    let ended = world.run(&resume).with(8);
+    assert_eq!(
+        (world.store().count("NightA"), world.store().count("NightB")),
+        (0, 7)
+    );
+    paste(&world, &ended, "elysiactl jobs cancel").with(0);
+}
+
+#[test]
+fn the_job_of_a_deleted_collection_is_not_called_done() {
+    let world = three_collections();
+    let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast --resume";
+    let first = interrupted(&world, "NightA", world.command(words));
+    world.run("col rm NightA --force").with(0);
+    let ended = world.run(words).with(0);
+    assert!(
+        ended.stderr.contains("`NightA` is no longer selected"),
+        "{ended:#?}"
+    );
+    let refused = paste(&world, &first, "elysiactl jobs resume").with(8);
+    paste(&world, &refused, "elysiactl jobs cancel").with(0);
+    assert_eq!(world.unfinished(), None);
+}
+
+#[test]
+fn a_run_waits_for_a_lost_server_only_once() {
+    let world = three_collections();
+    let faults = world.sandbox.faults().clone();
+    world.at_request(1, ("GET", "/v1/objects?class=NightA"), move || {
+        faults.add(Rule::new(
+            "GET",
+            "/v1/",
+            When::Always,
+            support::unavailable(),
+        ));
+    });
+    let ended = world
+        .run("col backup Night* -o out --retry-for 1ms")
+        .with(5);
+    assert!(!ended.stderr.contains("NightB"), "{ended:#?}");
+    world.sandbox.faults().clear();
+    paste(&world, &ended, "elysiactl jobs resume").with(0);
+    assert_eq!(world.archives("out").len(), 3);
 }

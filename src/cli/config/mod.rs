@@ -143,7 +143,9 @@ impl Settings {
                 format!("profile `{name}` allows only commands that read (`access = \"read\"`)"),
             )
             .with_kept("nothing was changed")
-            .with_hint("use another profile with --profile"));
+            .with_hint(
+                "change `access` in the profile, or start the command with another --profile",
+            ));
         }
         if purpose == Purpose::Destroy && self.url.origin == Origin::WeaviateCli {
             return Err(Error::new(

@@ -251,7 +251,7 @@ pub(super) fn may_continue(
         Same::Yes(_) => Ok(Continue::AsItIs),
         Same::No(why) => {
             Err(refused(state, why)
-                .with_hint("pass --restart to start over with the current collection"))
+                .with_hint(format!("pass --restart to start over with the current collection; if there is none, run `elysiactl jobs cancel {}`", state.job)))
         }
         Same::Unknown(_) if !has_committed => Ok(Continue::PlanAgain),
         Same::Unknown(why) if is_vouched_for(session, state, client, same) => {

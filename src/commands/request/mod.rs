@@ -10,6 +10,7 @@ mod copy;
 mod limits;
 mod restore;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -175,6 +176,36 @@ impl Work {
         needs
     }
 
+    /// Equal for two backups or clears that treat their collections alike, whichever these are.
+    pub fn hash_of_options(&self) -> Result<String> {
+        let (mut work, mut hasher) = (self.clone(), blake3::Hasher::new());
+        work.make_paths_absolute()?;
+        if let Some(ids) = work.subsets().iter().find_map(|it| it.ids.as_ref()) {
+            hasher.update(&ids.to_bytes());
+        }
+        let mut by_verb = serde_json::to_value(&work).map_err(unrecorded)?;
+        let members = by_verb
+            .as_object_mut()
+            .into_iter()
+            .flat_map(|it| it.values_mut());
+        let members = members.filter_map(Value::as_array_mut).flatten();
+        let without_name = |options: &mut Value| {
+            options["collection"].take();
+            options.to_string()
+        };
+        for options in members.map(without_name).collect::<BTreeSet<String>>() {
+            hasher.update(options.as_bytes());
+        }
+        Ok(hasher.finalize().to_hex()[..32].to_owned())
+    }
+
+    fn make_paths_absolute(&mut self) -> Result<()> {
+        for path in self.paths() {
+            *path = lookup::absolute(path)?.into();
+        }
+        Ok(())
+    }
+
     fn subsets(&mut self) -> Vec<&mut Subset> {
         match self {
             Work::Backup(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
@@ -214,9 +245,7 @@ impl Request {
         mut work: Work,
         save: impl Fn(&str, &[u8]) -> Result<()>,
     ) -> Result<()> {
-        for path in work.paths() {
-            *path = lookup::absolute(path)?.into();
-        }
+        work.make_paths_absolute()?;
         let ids = work.subsets().iter().find_map(|subset| subset.ids.clone());
         if let Some(ids) = &ids {
             save(IDS, &ids.to_bytes())?;
@@ -229,9 +258,7 @@ impl Request {
             has_ids: ids.is_some(),
             ..Request::new(work, self.limits.clone())
         };
-        let text = serde_json::to_vec_pretty(&request).map_err(|cause| {
-            Error::new(Kind::Failed, "cannot record the request").with_cause(cause)
-        })?;
+        let text = serde_json::to_vec_pretty(&request).map_err(unrecorded)?;
         save(FILE, &text)
     }
 
@@ -270,4 +297,8 @@ impl Request {
         }
         Ok(Some(request))
     }
+}
+
+fn unrecorded(cause: serde_json::Error) -> Error {
+    Error::new(Kind::Failed, "cannot record the request").with_cause(cause)
 }

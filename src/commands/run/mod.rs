@@ -1,5 +1,6 @@
 //! Carries out a request: one job, or a run with one job for each of several collections.
 
+mod confirmed;
 mod open;
 mod outcomes;
 mod retention;
@@ -124,8 +125,10 @@ impl Caller {
         let names = request.work.members();
         check(request)?;
         let run = match named {
-            NamedBy::Run(run) => Some(Run::open(driver, server, Some(run))?),
-            _ if names.len() > 1 && !session.is_dry_run => Some(Run::open(driver, server, None)?),
+            NamedBy::Run(run) => Some(Run::open(driver, server, Some(run)).await?),
+            _ if names.len() > 1 && !session.is_dry_run => {
+                Some(Run::open(driver, server, None).await?)
+            }
             _ => None,
         };
         let mut waiting: VecDeque<usize> = match &run {
@@ -135,22 +138,40 @@ impl Caller {
         let slots = waiting
             .len()
             .min(request.limits.parallel_collections.get() as usize);
-        let id = run.as_ref().map(|run| &run.state.id);
+        let (open, names) = (run.as_ref(), &names);
         let start = |slot: usize, number: usize| async move {
             let session = &self.session_of(session, slot, slots);
             let driver = Driver {
                 session,
-                run: id,
+                run: open.map(|run| &run.state.id),
                 ..driver.clone()
             };
-            (slot, number, run_member(&driver, server, number).await)
+            let job = async {
+                driver.session.stop.check()?;
+                if let Some(run) = open {
+                    run.check_confirmed(names[number]).await?;
+                }
+                run_member(&driver, server, number).await
+            };
+            let outcome = job.await;
+            let is_exhausted = outcome
+                .as_ref()
+                .is_err_and(|error| error.kind() == Kind::Exhausted);
+            let is_last = match open.filter(|_| is_exhausted) {
+                Some(run) => run.has_lost_the_server().await,
+                None => false,
+            };
+            (slot, number, outcome, is_last)
         };
         let first = waiting.drain(..slots).enumerate();
         let mut running: FuturesUnordered<_> =
             first.map(|(slot, number)| start(slot, number)).collect();
-        while let Some((slot, number, outcome)) = running.next().await {
+        while let Some((slot, number, outcome, is_last)) = running.next().await {
             outcomes.add(&*session.reporter, names[number].as_str(), outcome);
-            if outcomes.is_interrupted() || request.limits.fail_fast && outcomes.exit_code() != 0 {
+            if is_last
+                || outcomes.is_interrupted()
+                || request.limits.fail_fast && outcomes.exit_code() != 0
+            {
                 waiting.clear();
             }
             running.extend(waiting.pop_front().map(|number| start(slot, number)));
@@ -200,7 +221,6 @@ fn check(request: &Request) -> Result<()> {
 }
 
 async fn run_member(driver: &Driver<'_>, server: &Server, number: usize) -> Result<Outcome> {
-    driver.session.stop.check()?;
     let work = &driver.request.work;
     match work {
         Work::Backup(all) => {

@@ -2,61 +2,75 @@
 //!
 //! A run lasts at most `--resume-within`. Within it, a restart skips what is done and recent, and retention counts one
 //! archive of each collection. So a restart loop neither repeats work nor pushes earlier nights out.
+//!
+//! A command with other options never changes or removes a run that has work left: it starts a run of its own. A job
+//! moves to that run only if the driver continues it there.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 
 use crate::commands::backup::{self, is_recent};
 use crate::commands::driver::Driver;
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
+use crate::commands::run::confirmed::Confirmed;
 use crate::commands::run::outcomes::{Outcomes, is_resumable};
-use crate::commands::run::state::{RunState, is_verdict};
+use crate::commands::run::state::{RunState, RunStatus, is_verdict};
 use crate::commands::server::Server;
-use crate::commands::session::notes::{RUN, age};
+use crate::commands::session::notes::age;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
 use crate::commands::verify::stage;
 use crate::commands::{clear, lookup};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::JobKind;
-use crate::journal::{RunFolder, State};
-use crate::weaviate::Role;
+use crate::journal::{Listed, RunFolder, State};
+use crate::model::CollectionName;
+use crate::weaviate::{Client, Role};
 
 /// A run that this process works on.
 pub(super) struct Run<'a> {
     session: &'a Session,
     folder: RunFolder,
     pub state: RunState,
+    client: Arc<Client>,
+    /// For a clear that is resumed by its id.
+    confirmed: Option<Confirmed>,
 }
 
 impl<'a> Run<'a> {
     /// `named` is the run that the user resumes by its id.
-    pub fn open(driver: &Driver<'a>, server: &Server, named: Option<&RunState>) -> Result<Self> {
+    pub async fn open(
+        driver: &Driver<'a>,
+        server: &Server,
+        named: Option<&RunState>,
+    ) -> Result<Self> {
         let (session, request) = (driver.session, driver.request);
-        let address = server.client(Role::Source)?.address().to_owned();
-        let key = key(request, &address)?;
-        let earlier = match named {
-            Some(run) => Some(check_address(session, run, &address)?.clone()),
-            None => RunState::all(&session.state)?
-                .into_iter()
-                .rfind(|run| run.key == key),
-        };
-        let (mut continued, mut replaced) = (None, None);
-        if let Some(run) = earlier.filter(|run| run.exit_code != Some(0)) {
-            // A collection that was cleared is not cleared again for the same request.
-            let never_expires = named.is_some() && run.kind == JobKind::Clear;
-            let is_current = never_expires || age(run.started) <= session.resume_within;
-            let is_wanted = named.is_some() || driver.unfinished == Unfinished::Resume;
-            match session.state.open_run(&run.id) {
-                Ok(folder) if is_wanted && is_current => continued = Some((folder, run.started)),
-                Ok(folder) => replaced = Some((folder, run)),
-                // A run that has hung since an earlier night must not stop this one.
-                Err(error)
-                    if error.kind() == Kind::Locked && !is_recent(session, age(run.started)) => {}
-                Err(error) => return Err(error),
+        let client = server.client(Role::Target)?;
+        let address = client.address().to_owned();
+        let (key, options) = (key(request, &address)?, request.work.hash_of_options()?);
+        let continued = match named {
+            Some(run) => {
+                let folder = session
+                    .state
+                    .open_run(&check_address(session, run, &address)?.id)?;
+                // A collection that was cleared is not cleared again for the same request.
+                let is_current =
+                    run.kind == JobKind::Clear || age(run.started) <= session.resume_within;
+                Some((folder, run.started)).filter(|_| is_current)
             }
-        }
+            None => to_continue(driver, &key, &options)?,
+        };
+        let (names, is_clear) = (
+            request.work.members(),
+            request.work.kind() == JobKind::Clear,
+        );
+        let confirmed = match named {
+            _ if !is_clear => None,
+            Some(run) => Some(Confirmed::read(session, &run.id)?),
+            None => Some(Confirmed::inspect(session, &client, &names).await?),
+        };
         let (folder, started) = match continued {
             Some(continued) => continued,
             None => (session.state.create_run()?, Timestamp::now()),
@@ -65,38 +79,59 @@ impl<'a> Run<'a> {
             id: folder.id.clone(),
             kind: request.work.kind(),
             started,
-            key,
-            collections: request
-                .work
-                .members()
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            key: named.map_or(key, |run| run.key.clone()),
+            options,
+            collections: names.iter().map(ToString::to_string).collect(),
             address,
             reached: session.reached.clone(),
             exit_code: None,
         };
+        confirmed.iter().try_for_each(|it| it.save(&folder))?;
         request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))?;
         state.write(&folder)?;
-        let run = Run {
+        Ok(Run {
             session,
             folder,
             state,
-        };
-        if let Some((folder, earlier)) = replaced {
-            run.adopt_jobs_of(&earlier)?;
-            folder.remove()?;
-        }
-        Ok(run)
+            client,
+            confirmed: confirmed.filter(|_| named.is_some()),
+        })
     }
 
-    /// The commands that were printed for these jobs lead to this run from now on.
-    fn adopt_jobs_of(&self, earlier: &RunState) -> Result<()> {
-        let jobs = self.session.state.jobs()?;
-        for job in earlier.members(&jobs).filter(|job| !job.is_done) {
-            // A job that another process works on is refused when its turn comes.
-            if let Ok(folder) = self.session.state.open_job(&job.job) {
-                folder.update_state(|state| RUN.set(state, &self.state.id.to_string()))?;
+    /// Refuses to start the job of a collection that the user has not confirmed.
+    pub async fn check_confirmed(&self, name: &CollectionName) -> Result<()> {
+        match &self.confirmed {
+            Some(confirmed)
+                if self
+                    .state
+                    .job_for(&self.session.state.jobs()?, name.as_str())
+                    .is_none() =>
+            {
+                confirmed
+                    .check(self.session, &self.client, name, &self.state.id)
+                    .await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// True if the server does not answer, so that every further job would wait in vain.
+    pub async fn has_lost_the_server(&self) -> bool {
+        !self.client.is_ready().await
+    }
+
+    /// Removes the earlier runs of the same collections that have no unfinished job, if this run has done their work or
+    /// they have expired.
+    fn remove_earlier(&self, code: u8, jobs: &[Listed]) -> Result<()> {
+        let all = RunState::all(&self.session.state)?.into_iter();
+        for run in all.filter(|run| run.key == self.state.key && run.id != self.state.id) {
+            let is_replaced = is_verdict(code) || age(run.started) > self.session.resume_within;
+            if is_replaced
+                && run.status(jobs) != RunStatus::Done
+                && run.members(jobs).all(|job| job.is_done)
+                && let Ok(folder) = self.session.state.open_run(&run.id)
+            {
+                folder.remove()?;
             }
         }
         Ok(())
@@ -107,6 +142,14 @@ impl<'a> Run<'a> {
     pub fn schedule(&self, driver: &Driver<'_>, outcomes: &mut Outcomes) -> Result<Vec<usize>> {
         let (session, mut due) = (self.session, Vec::new());
         let jobs = session.state.jobs()?;
+        for job in jobs.iter().filter_map(|job| job.state.as_ref().ok()) {
+            if !job.is_done && self.state.has_started(job) && !self.state.has(job) {
+                let (id, name) = (&job.job, job.collection());
+                session.warn(&format!(
+                    "`{name}` is no longer selected, and its job is unfinished; run `elysiactl jobs cancel {id}` if it was deleted"
+                ));
+            }
+        }
         for (number, name) in self.state.collections.iter().enumerate() {
             let job = match self.state.job_for(&jobs, name) {
                 Some(job) if job.is_done => job,
@@ -132,7 +175,12 @@ impl<'a> Run<'a> {
             let outcome = Outcome {
                 exit_code,
                 tally: job.tally,
-                archive: job.archives.first().map(Into::into),
+                archive: match &driver.request.work {
+                    Work::Backup(all) => {
+                        archive_name(job).map(|name| all[number].destination.join(name))
+                    }
+                    _ => job.archives.first().map(Into::into),
+                },
                 ..Outcome::default()
             };
             outcomes.add(&*session.reporter, name, Ok(outcome));
@@ -159,8 +207,40 @@ impl<'a> Run<'a> {
             outcomes.error = Some((subject, with_resume_hint(error, &self.state.id)));
         }
         self.state.exit_code = Some(code);
-        self.state.write(&self.folder)
+        self.state.write(&self.folder)?;
+        self.remove_earlier(code, &jobs)
     }
+}
+
+/// The run that a typed command continues, with its start. Refuses to run beside one that is still at work.
+fn to_continue(
+    driver: &Driver<'_>,
+    key: &str,
+    options: &str,
+) -> Result<Option<(RunFolder, Timestamp)>> {
+    let session = driver.session;
+    let all = RunState::all(&session.state)?.into_iter().rev();
+    let since_success = all
+        .filter(|run| run.key == key)
+        .take_while(|run| run.exit_code != Some(0));
+    for run in since_success {
+        let is_wanted = driver.unfinished == Unfinished::Resume && run.options == options;
+        match session.state.open_run(&run.id) {
+            Ok(folder) if is_wanted && age(run.started) <= session.resume_within => {
+                return Ok(Some((folder, run.started)));
+            }
+            Ok(_) => {}
+            // A run that has hung since an earlier night must not stop this one.
+            Err(error) if error.kind() == Kind::Locked && !is_recent(session, age(run.started)) => {
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(None)
+}
+
+fn archive_name(job: &State) -> Option<&str> {
+    Path::new(job.archives.first()?).file_name()?.to_str()
 }
 
 /// What is equal for every run of the same command, whichever collections its patterns match.
@@ -198,17 +278,13 @@ fn check_address<'a>(session: &Session, run: &'a RunState, here: &str) -> Result
 
 /// True if a finished job has made the archive that is asked for, recently, and the archive is still there.
 fn is_backed_up(session: &Session, options: &BackupOptions, job: &State) -> Result<bool> {
-    let name = job
-        .archives
-        .first()
-        .and_then(|path| Path::new(path).file_name()?.to_str());
     let exists = |name: &str| options.storage(session)?.exists(name);
     Ok(job.exit_code == Some(0)
         && job.spec.identity == backup::identity(options)?
         && (!options.verify || stage::WANTED.is_in(job))
         && is_recent(session, age(job.started_at()?))
         // If the destination cannot be reached, the new backup reports it.
-        && name.is_some_and(|name| exists(name).unwrap_or(false)))
+        && archive_name(job).is_some_and(|name| exists(name).unwrap_or(false)))
 }
 
 /// True if a finished job has done what is asked for. A typed command for a collection that exists again deletes it.

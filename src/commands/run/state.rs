@@ -19,8 +19,10 @@ pub(crate) struct RunState {
     pub kind: JobKind,
     #[serde(with = "rfc3339")]
     pub started: Timestamp,
-    /// The same for every run of the same command.
+    /// The same for every run with the same verb, server, selection and destination.
     pub key: String,
+    /// A hash of its other options. Only a command with the same ones continues it.
+    pub options: String,
     pub collections: Vec<String>,
     /// The address of the server.
     pub address: String,
@@ -48,7 +50,7 @@ impl RunState {
     /// The run that a job belongs to, unless it was cancelled or pruned.
     pub fn of_job(jobs: &StateDir, job: &State) -> Result<Option<Self>> {
         match RUN.of(job)? {
-            Some(id) => RunState::read(jobs, &JobId::parse(&id)?),
+            Some(id) => Ok(RunState::read(jobs, &JobId::parse(&id)?)?.filter(|run| run.has(job))),
             None => Ok(None),
         }
     }
@@ -72,6 +74,11 @@ impl RunState {
 
     /// True if the job belongs to this run.
     pub fn has(&self, job: &State) -> bool {
+        self.has_started(job) && self.collections.iter().any(|name| name == job.collection())
+    }
+
+    /// True also for the job of a collection that the run's pattern no longer matches.
+    pub(super) fn has_started(&self, job: &State) -> bool {
         RUN.of(job)
             .is_ok_and(|id| id.as_deref() == Some(self.id.as_str()))
     }

@@ -1,0 +1,122 @@
+//! Identifies the collections of a clear when its run starts. `--force` holds for these, and not for others that have
+//! their names when the run is resumed by its id.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::commands::identity::{Doubt, Marks, Same, ask, first_witnesses};
+use crate::commands::lookup;
+use crate::commands::run::outcomes::is_resumable;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::job::JobId;
+use crate::journal::RunFolder;
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::{Client, Collection, CollectionSource, ReadPlan, TenantStatus, Wanted};
+
+const FILE: &str = "identity.json";
+
+/// The marks of each collection that could be inspected.
+#[derive(Default)]
+pub(super) struct Confirmed(BTreeMap<String, Marks>);
+
+impl Confirmed {
+    /// Inspects the collections. The job of one that is missing or forbidden reports that.
+    pub async fn inspect(
+        session: &Session,
+        client: &Arc<Client>,
+        names: &[&CollectionName],
+    ) -> Result<Self> {
+        let mut all = BTreeMap::new();
+        for name in names {
+            match marks_of(session, client, name).await {
+                Ok(marks) => all.extend(marks.map(|marks| (name.to_string(), marks))),
+                Err(error) if is_resumable(error.kind().exit_code()) => return Err(error),
+                Err(_) => drop(all.insert(name.to_string(), Marks::default())),
+            }
+        }
+        Ok(Confirmed(all))
+    }
+
+    pub fn save(&self, folder: &RunFolder) -> Result<()> {
+        let text = serde_json::to_vec(&self.0)
+            .map_err(|cause| Error::new(Kind::Failed, "cannot record the run").with_cause(cause))?;
+        folder.save(FILE, &text)
+    }
+
+    pub fn read(session: &Session, run: &JobId) -> Result<Self> {
+        let text = session.state.read_of_run(run, FILE)?.unwrap_or_default();
+        serde_json::from_slice(&text)
+            .map(Confirmed)
+            .map_err(|cause| {
+                let path = session.state.run_folder(run).join(FILE);
+                Error::new(
+                    Kind::JournalDamaged,
+                    format!("`{}` is damaged", path.display()),
+                )
+                .with_cause(cause)
+                .with_hint("run the first command again with --resume")
+            })
+    }
+
+    /// Refuses a collection that is not the one that the run has seen.
+    pub async fn check(
+        &self,
+        session: &Session,
+        client: &Client,
+        name: &CollectionName,
+        run: &JobId,
+    ) -> Result<()> {
+        let why = match self.0.get(name.as_str()) {
+            None => format!("there was no collection `{name}` when the run started"),
+            Some(marks) => match ask(&session.context().policy, client, name, marks).await? {
+                Same::Yes(_) | Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {
+                    return Ok(());
+                }
+                Same::Unknown(doubt) => doubt.to_string(),
+                Same::No(why) => why,
+            },
+        };
+        let hint = format!(
+            "run `elysiactl jobs cancel {run}` to end the run; `elysiactl col clear` shows the plan for the current collection"
+        );
+        Err(Error::new(
+            Kind::Mismatch,
+            format!("run {run} does not clear `{name}`: {why}"),
+        )
+        .with_kept("nothing was deleted from it")
+        .with_hint(hint))
+    }
+}
+
+/// `None` if there is no such collection.
+async fn marks_of(
+    session: &Session,
+    client: &Arc<Client>,
+    name: &CollectionName,
+) -> Result<Option<Marks>> {
+    let policy = session.context().policy;
+    let Collection::Found(definition) = policy
+        .run("find the collection", || client.collection(name))
+        .await?
+    else {
+        return Ok(None);
+    };
+    let mut marks = Marks::of_shards(
+        lookup::incarnation(session, client, name, &definition)
+            .await?
+            .shards,
+    );
+    if marks.need_witnesses() {
+        let mut readable = vec![Tenant::default()];
+        if definition.has_tenants()? {
+            let tenants = policy.run("list tenants", || client.tenants(name)).await?;
+            let active = tenants.iter().filter(|it| it.status == TenantStatus::Hot);
+            readable = active.map(|it| Tenant::named(&it.name)).collect();
+        }
+        let plan = ReadPlan::choose(client, &definition, Wanted::Keys)?;
+        let source = CollectionSource::new(client.clone(), name.clone(), readable, plan);
+        marks.add(first_witnesses(&policy, &source).await?);
+    }
+    Ok(Some(marks))
+}
