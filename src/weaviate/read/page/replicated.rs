@@ -113,7 +113,9 @@ impl Client {
         {
             let mut evidence = collection.evidence.lock();
             evidence.needs_count |= !has_all_ids;
-            evidence.was_stale |= was_stale || read.iter().any(was_missed);
+            // With `DeleteOnConflict` no read repairs a replica, so this sign would never go away.
+            evidence.was_stale |=
+                was_stale || !settings.deletes_on_conflict && read.iter().any(was_missed);
         }
         page.given = longest
             .max(page.objects.len())
