@@ -20,7 +20,7 @@ const LAST_TRY: Duration = Duration::from_millis(500);
 
 /// A collection on a server with a supported version.
 #[derive(Clone)]
-pub(super) struct Found {
+pub(super) struct LiveCollection {
     pub version: String,
     pub definition: Definition,
     /// False if the collection is deleted and only an interrupted job knows its definition.
@@ -215,7 +215,7 @@ pub(super) async fn find_to_move(
     session: &Session,
     client: &Client,
     name: &CollectionName,
-) -> Result<Found> {
+) -> Result<LiveCollection> {
     let version = version_and_grpc(session, client).await?;
     look_for(session, client, name, version).await
 }
@@ -225,7 +225,7 @@ pub(super) async fn find(
     session: &Session,
     client: &Client,
     name: &CollectionName,
-) -> Result<Found> {
+) -> Result<LiveCollection> {
     let version = version(session, client).await?;
     look_for(session, client, name, version).await
 }
@@ -236,13 +236,13 @@ pub(super) async fn look_for(
     client: &Client,
     name: &CollectionName,
     version: String,
-) -> Result<Found> {
+) -> Result<LiveCollection> {
     let policy = session.context().policy;
     match policy
         .run("find the collection", || client.collection(name))
         .await?
     {
-        Collection::Found(definition) => Ok(Found {
+        Collection::Found(definition) => Ok(LiveCollection {
             definition: if Capability::CurrentApi.is_in(version_numbers(&version)) {
                 definition
             } else {

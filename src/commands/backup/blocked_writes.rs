@@ -16,7 +16,7 @@ use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::WriteBlock;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
-use crate::commands::source::Seen;
+use crate::commands::source::SourceState;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::journal::{JobFolder, Note, State};
@@ -172,7 +172,7 @@ pub(super) async fn describe(
     session: &Session,
     request: &BackupOptions,
     (client, version): (&Arc<Client>, &str),
-    seen: &Seen,
+    seen: &SourceState,
     plan: &mut Plan,
 ) -> Result<()> {
     if request.block_writes.is_none() {

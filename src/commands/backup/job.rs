@@ -13,7 +13,7 @@ use crate::commands::obligations;
 use crate::commands::session::Session;
 use crate::commands::session::report;
 use crate::commands::session::report::Account;
-use crate::commands::source::Seen;
+use crate::commands::source::SourceState;
 use crate::commands::tenants::activation::ActivatingSource;
 use crate::commands::verify::stage;
 use crate::error::{IoContext, Result};
@@ -27,7 +27,7 @@ pub(super) struct Backup<'a> {
     pub(super) session: &'a Session,
     pub(super) request: BackupOptions,
     pub(super) client: Arc<Client>,
-    pub(super) seen: Seen,
+    pub(super) seen: SourceState,
     pub(super) selection: Selection,
     /// The number of objects in active tenants that this run read and that are not selected.
     pub(super) unselected: Arc<AtomicU64>,

@@ -23,12 +23,12 @@ use std::sync::{Arc, OnceLock};
 
 use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
 use super::identity::{Guard, check_address, warn_of_unfinished_writers};
-use super::lookup::{self, Found};
+use super::lookup::{self, LiveCollection};
 use super::request::{BackupOptions, BlockedUntil, Work};
 use super::server::Server;
 use super::session::notes::{ARCHIVE, RESUMED, SERVER_TIME};
 use super::session::{Claimed, Outcome, Running, Session, Unfinished, is_published};
-use super::source::{Reads, Seen};
+use super::source::{Reads, SourceState};
 use super::verify::stage;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
@@ -153,8 +153,8 @@ struct BackupOperation<'a> {
 
 struct BackupPlan {
     /// With the selected properties only.
-    found: Found,
-    seen: Seen,
+    found: LiveCollection,
+    seen: SourceState,
     selection: Selection,
     /// True if the job replaces one that missed some objects.
     reads_again: bool,
@@ -186,8 +186,8 @@ impl Operation for BackupOperation<'_> {
             reads_again = self.is_read_again(earlier)?;
         }
         Ok(BackupPlan {
-            seen: Seen::look(session, client, &found, request.reads(), &activated).await?,
-            found: Found {
+            seen: SourceState::look(session, client, &found, request.reads(), &activated).await?,
+            found: LiveCollection {
                 definition: request.subset.narrow(found.definition)?,
                 ..found
             },

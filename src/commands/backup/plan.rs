@@ -5,11 +5,11 @@ use std::sync::Arc;
 use crate::archive::ArchiveSink;
 use crate::commands::backup::BackupOptions;
 use crate::commands::lookup;
-use crate::commands::lookup::Found;
+use crate::commands::lookup::LiveCollection;
 use crate::commands::session::Session;
 use crate::commands::session::estimate;
 use crate::commands::session::estimate::{Cost, Spelling};
-use crate::commands::source::{Inactive, Seen};
+use crate::commands::source::{Inactive, SourceState};
 use crate::count::grouped;
 use crate::event::Plan;
 use crate::pipe::{Selection, Sink};
@@ -19,8 +19,8 @@ use crate::weaviate::{Client, CollectionSource};
 pub(super) fn plan(
     request: &BackupOptions,
     client: &Client,
-    found: &Found,
-    (seen, selected): (&Seen, Option<u64>),
+    found: &LiveCollection,
+    (seen, selected): (&SourceState, Option<u64>),
 ) -> Plan {
     let mut plan = Plan::new(format!("back up collection `{}`", request.collection));
     plan.flag("exists", true)
@@ -69,7 +69,7 @@ pub(super) fn plan(
 pub(super) async fn describe_size(
     session: &Session,
     request: &BackupOptions,
-    (client, seen): (&Arc<Client>, &Seen),
+    (client, seen): (&Arc<Client>, &SourceState),
     (selected, parts): (Option<u64>, Selection),
     plan: &mut Plan,
 ) {

@@ -11,7 +11,7 @@ use crate::commands::clear::selected::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::driver::Earlier;
 use crate::commands::identity::{Marks, Same, first_witnesses};
-use crate::commands::lookup::Found;
+use crate::commands::lookup::LiveCollection;
 use crate::commands::obligations::definition;
 use crate::commands::obligations::definition::Kept;
 use crate::commands::permissions::{self, Step};
@@ -39,7 +39,7 @@ pub struct ClearPlan {
     pub(super) is_outdated: bool,
     /// The archive of `--backup-to`, once it is made.
     pub(super) archived: Option<ArchivedCopy>,
-    pub(super) found: Found,
+    pub(super) found: LiveCollection,
     pub(super) method: ClearMethod,
     pub(super) tenants: Vec<TenantState>,
     /// Inactive tenants that are activated to delete their objects by id.
@@ -216,7 +216,7 @@ const DOWNTIME_OF_TENANT_MS: u64 = 5;
 /// The plan as the user sees it.
 fn describe(
     request: &ClearOptions,
-    (client, found, read_plan): (&Client, &Found, ReadPlan),
+    (client, found, read_plan): (&Client, &LiveCollection, ReadPlan),
     (method, why): (ClearMethod, &str),
     (tenants, inactive): (&[TenantState], &[String]),
     (all, selected): (u64, Option<u64>),
@@ -304,7 +304,7 @@ fn describe(
 async fn describe_size(
     session: &Session,
     request: &ClearOptions,
-    (client, found, method): (&Arc<Client>, &Found, ClearMethod),
+    (client, found, method): (&Arc<Client>, &LiveCollection, ClearMethod),
     tenants: &[TenantState],
     count: u64,
     plan: &mut Plan,
@@ -339,7 +339,7 @@ async fn find_or_interrupted(
     request: &ClearOptions,
     client: &Client,
     earlier: Option<&Earlier>,
-) -> Result<Option<Found>> {
+) -> Result<Option<LiveCollection>> {
     let version = lookup::version_and_grpc(session, client).await?;
     let policy = session.context().policy;
     if !matches!(
@@ -361,7 +361,7 @@ async fn find_or_interrupted(
     let Some(kept) = Kept::read(folder)? else {
         return Ok(None);
     };
-    Ok(Some(Found {
+    Ok(Some(LiveCollection {
         version,
         definition: kept.definition,
         is_there: false,
@@ -454,7 +454,7 @@ async fn count(
     session: &Session,
     client: &Client,
     request: &ClearOptions,
-    found: &Found,
+    found: &LiveCollection,
     tenants: &[TenantState],
 ) -> Result<Vec<(Tenant, u64)>> {
     let tenants = chosen(request, found, tenants)?;
@@ -468,7 +468,7 @@ async fn count(
 /// The active tenants to clear; [`Tenant::NONE`] for a collection without tenants.
 pub(super) fn chosen(
     request: &ClearOptions,
-    found: &Found,
+    found: &LiveCollection,
     tenants: &[TenantState],
 ) -> Result<Vec<Tenant>> {
     if !found.definition.has_tenants()? {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::commands::clear::ClearOptions;
 use crate::commands::identity::{MAX_FIRST_WITNESSES, Witness};
-use crate::commands::lookup::Found;
+use crate::commands::lookup::LiveCollection;
 use crate::commands::reconcile;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -26,7 +26,7 @@ impl Selected {
     pub async fn look(
         session: &Session,
         request: &ClearOptions,
-        (client, found): (&Arc<Client>, &Found),
+        (client, found): (&Arc<Client>, &LiveCollection),
         counts: &[(Tenant, u64)],
         server_time: Option<i64>,
     ) -> Result<Self> {

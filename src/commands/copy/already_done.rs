@@ -1,8 +1,8 @@
 //! Repeats the result of a finished copy if neither end has changed since then.
 
 use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry::alive;
-use crate::commands::copy::looked::Looked;
 use crate::commands::identity::{as_source, check_address};
 use crate::commands::session::notes::began;
 use crate::commands::session::{Outcome, Session, earlier_outcome};
@@ -17,7 +17,7 @@ use crate::weaviate::Collection;
 /// The result of the finished job. A merge is never repeated: it copies again what has changed.
 pub(super) async fn answer_again(
     session: &Session,
-    group: &[Looked],
+    group: &[CollectionPlan],
     state: &State,
 ) -> Result<Option<Outcome>> {
     let identity = &state.spec.identity;
@@ -28,18 +28,18 @@ pub(super) async fn answer_again(
         return Ok(None);
     }
     let mut differing = 0;
-    for looked in group {
-        let request = &looked.request;
-        if request.switch_alias.is_some() && looked.aliased.as_ref() != Some(&request.name) {
-            return Err(changed(looked, state, "the alias does not lead to it"));
+    for planned in group {
+        let request = &planned.request;
+        if request.switch_alias.is_some() && planned.aliased.as_ref() != Some(&request.name) {
+            return Err(changed(planned, state, "the alias does not lead to it"));
         }
         if request.block_writes.is_some_and(|block| block.stays) {
-            check_still_blocked(session, looked, state).await?;
+            check_still_blocked(session, planned, state).await?;
         }
-        differing += count_differences(session, looked, state).await?;
+        differing += count_differences(session, planned, state).await?;
         if differing > state.tally.rejected {
             let what = format!("they differ in {}", counted(differing, "object"));
-            return Err(changed(looked, state, &what));
+            return Err(changed(planned, state, &what));
         }
     }
     session.reporter.event(&Event::Note(&format!(
@@ -50,45 +50,58 @@ pub(super) async fn answer_again(
 }
 
 /// With `--leave-blocked`, success means that the source refuses writes. A restart of its server ends that.
-async fn check_still_blocked(session: &Session, looked: &Looked, state: &State) -> Result<()> {
-    let look = || looked.ends.source.shard_states(&looked.request.collection);
+async fn check_still_blocked(
+    session: &Session,
+    planned: &CollectionPlan,
+    state: &State,
+) -> Result<()> {
+    let look = || {
+        planned
+            .ends
+            .source
+            .shard_states(&planned.request.collection)
+    };
     let shards = session
         .context()
         .policy
         .run("check the shards", look)
         .await?;
     match shards.iter().any(|shard| shard.status.accepts_writes()) {
-true => Err(changed(looked, state, "the source accepts writes again").with_hint("if applications do not use the target yet, pass --merge to copy the changes and block the source again")),
+true => Err(changed(planned, state, "the source accepts writes again").with_hint("if applications do not use the target yet, pass --merge to copy the changes and block the source again")),
 false => Ok(()),
 }
 }
 
 /// The number of objects that differ. Refuses a target that is not as the job left it.
-async fn count_differences(session: &Session, looked: &Looked, state: &State) -> Result<u64> {
-    let request = &looked.request;
-    let Collection::Found(made) = &looked.there else {
-        return Err(changed(looked, state, "the target no longer exists"));
+async fn count_differences(
+    session: &Session,
+    planned: &CollectionPlan,
+    state: &State,
+) -> Result<u64> {
+    let request = &planned.request;
+    let Collection::Found(made) = &planned.there else {
+        return Err(changed(planned, state, "the target no longer exists"));
     };
-    let ends = &looked.ends;
+    let ends = &planned.ends;
     check_address(session, state, &ends.target)?;
     check_address(session, &as_source(state)?, &ends.source)?;
     let target = (&*ends.target, &request.name);
     if let Some(why) = changes_since(session, target, state, made.has_tenants()?).await? {
         let what = format!("the target may have changed since: {why}");
-        return Err(changed(looked, state, &what));
+        return Err(changed(planned, state, &what));
     }
-    let is_active = |tenant: &&Tenant| !looked.seen.to_activate.contains(*tenant);
-    let active = looked.seen.chosen.iter().filter(is_active);
+    let is_active = |tenant: &&Tenant| !planned.seen.to_activate.contains(*tenant);
+    let active = planned.seen.chosen.iter().filter(is_active);
     let active: Vec<Tenant> = active.cloned().collect();
     let comparison = Comparison::new(
         session,
         request,
         (&ends.source, &ends.found.definition),
         (&ends.target, made),
-        (&active, looked.renames.clone()),
+        (&active, planned.renames.clone()),
     )?;
     let began = began(state)?;
-    let selection = alive(looked.selection.clone(), &ends.found.definition, began)?;
+    let selection = alive(planned.selection.clone(), &ends.found.definition, began)?;
     let comparison = Comparison {
         began,
         ..comparison.only(&selection)
@@ -96,11 +109,11 @@ async fn count_differences(session: &Session, looked: &Looked, state: &State) ->
     Ok(comparison.count().await?.total())
 }
 
-fn changed(looked: &Looked, state: &State, why: &str) -> Error {
-    if let Err(in_use) = looked.check_not_in_use() {
+fn changed(planned: &CollectionPlan, state: &State, why: &str) -> Error {
+    if let Err(in_use) = planned.check_not_in_use() {
         return in_use;
     }
-    let request = &looked.request;
+    let request = &planned.request;
     Error::new(
         Kind::Mismatch,
         format!(

@@ -305,7 +305,7 @@ impl Comparison {
     }
 
     /// Adds the objects among these whose contents differ, and the versions of those that are equal.
-    async fn compare(&self, keys: &[Key], found: &mut Found) -> Result<()> {
+    async fn compare(&self, keys: &[Key], found: &mut ComparedGroup) -> Result<()> {
         let (ours, theirs) = self.both(keys).await?;
         for key in keys {
             let Some(content) = ours.get(key) else {
@@ -346,7 +346,7 @@ type Contents = HashMap<Key, Content>;
 
 /// A group of compared objects.
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct ComparedGroup {
     /// The differences, sorted by key within each kind.
     pub changed: Vec<(Key, Change)>,
     /// Objects whose contents were compared and are equal, with their update times in the source. The time is the
@@ -371,8 +371,8 @@ impl Differences<'_> {
     }
 
     /// The next group; `None` at the end. A group may have no differences.
-    pub async fn next(&mut self) -> Result<Option<Found>> {
-        let (mut found, mut doubtful) = (Found::default(), Vec::new());
+    pub async fn next(&mut self) -> Result<Option<ComparedGroup>> {
+        let (mut found, mut doubtful) = (ComparedGroup::default(), Vec::new());
         while found.changed.len() + doubtful.len() < GROUP {
             let Some((key, pair)) = self.keys.next().await? else {
                 if found.changed.is_empty() && doubtful.is_empty() {

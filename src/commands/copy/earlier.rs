@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::copy::looked::{Ends, Known, Looked};
+use crate::commands::copy::collection_plan::{CollectionPlan, Ends, RecordedEnds};
 use crate::commands::copy::migration::{left_blocked, pause};
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::first;
@@ -24,13 +24,13 @@ use crate::model::{CollectionName, Definition};
 use crate::weaviate::{Client, Collection};
 
 /// What the job knows about each collection.
-pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<Known>> {
+pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<RecordedEnds>> {
     let mut definitions = match earlier.folder.definition()?.filter(|_| earlier.continues()) {
         Some(text) => decode_definitions(text, &earlier.state.spec.identity)?.into_iter(),
         None => Vec::new().into_iter(),
     };
     let known = |request: &CopyOptions| {
-        Ok(Known {
+        Ok(RecordedEnds {
             activated: earlier.activated(&request.collection)?,
             definition: definitions.next().map(Definition::parse).transpose()?,
         })
@@ -96,11 +96,11 @@ impl CopyOperation<'_> {
 /// Refuses to continue a move if others have taken its alias or used its target.
 pub(super) async fn check_may_resume(
     session: &Session,
-    group: &[Looked],
+    group: &[CollectionPlan],
     state: &State,
 ) -> Result<()> {
-    for (member, looked) in (0..).zip(group) {
-        alias::check_not_taken(state, (member, &looked.request), looked.aliased.as_ref())?;
+    for (member, planned) in (0..).zip(group) {
+        alias::check_not_taken(state, (member, &planned.request), planned.aliased.as_ref())?;
     }
     pause::check_targets_unused(session, group, state).await
 }
@@ -108,17 +108,17 @@ pub(super) async fn check_may_resume(
 /// Refuses to delete targets that applications use.
 pub(super) async fn check_may_restart(
     session: &Session,
-    group: &[Looked],
+    group: &[CollectionPlan],
     state: &State,
 ) -> Result<()> {
     alias::check_not_switched(session, &first(group)?.ends.target, state).await?;
-    group.iter().try_for_each(Looked::check_not_in_use)
+    group.iter().try_for_each(CollectionPlan::check_not_in_use)
 }
 
 /// For a dry run: refuses, like the real run, an unfinished job whose collections were replaced or are in use.
 pub(super) async fn check_in_dry_run(
     session: &Session,
-    group: &[Looked],
+    group: &[CollectionPlan],
     earlier: &Earlier,
 ) -> Result<()> {
     let (policy, is_continued) = (session.context().policy, earlier.continues());
@@ -131,7 +131,7 @@ pub(super) async fn check_in_dry_run(
         Same::No(why) if marks.know_anything() => Err(refused(state, &why)),
         _ => Ok(()),
     };
-    for Looked {
+    for CollectionPlan {
         request,
         ends,
         there,
@@ -157,20 +157,20 @@ pub(super) async fn check_in_dry_run(
 /// Refuses another collection with the name of a target.
 pub(super) async fn recognise_targets(
     session: &Session,
-    group: &[Looked],
+    group: &[CollectionPlan],
     earlier: &Earlier,
 ) -> Result<Fate> {
     let mut fate = Fate::Continues;
-    for (member, looked) in (0..).zip(group) {
-        let tally = |job: &Job| match looked.request.merge {
+    for (member, planned) in (0..).zip(group) {
+        let tally = |job: &Job| match planned.request.merge {
             // A merge is planned again as a whole.
             true => job.tally,
             false => job.tally_of(member),
         };
         let holds_nothing_of_others = async |found: &Definition| {
-            holds_only_intended(session, member, looked, &earlier.folder, found).await
+            holds_only_intended(session, member, planned, &earlier.folder, found).await
         };
-        let existing = looked.existing(session);
+        let existing = planned.existing(session);
         if let replaced @ Fate::Replaced(_) = existing
             .recognise(earlier, tally, holds_nothing_of_others)
             .await?
@@ -185,11 +185,11 @@ pub(super) async fn recognise_targets(
 async fn holds_only_intended(
     session: &Session,
     member: Member,
-    looked: &Looked,
+    planned: &CollectionPlan,
     folder: &JobFolder,
     found: &Definition,
 ) -> Result<bool> {
-    let (client, name) = (&looked.ends.target, found.name()?);
+    let (client, name) = (&planned.ends.target, found.name()?);
     let opened = folder.open_store()?;
     let mut intended = BTreeSet::new();
     for lane in opened.job.lanes.iter().filter(|lane| lane.member == member) {
@@ -201,7 +201,7 @@ async fn holds_only_intended(
     if !policy.run("list tenants", look).await? {
         return Ok(false);
     }
-    let source = looked.target_keys(session, found).await?;
+    let source = planned.target_keys(session, found).await?;
     let there = reconcile::first(&policy, &source, intended.len() + 1).await?;
     Ok(there.iter().all(|(key, _)| intended.contains(key)))
 }

@@ -11,7 +11,7 @@ use crate::commands::copy::request::{ALIAS, COPIES_ALIASES, is_reshaped};
 use crate::commands::copy::source::{RecordedObjects, WrittenObjects};
 use crate::commands::identity::Guard;
 use crate::commands::session::Session;
-use crate::commands::source::{Seen, list_aliases};
+use crate::commands::source::{SourceState, list_aliases};
 use crate::commands::target::{
     Additions, ConflictSink, ContentHasher, ExistingObjects, Target, lost_blobs,
 };
@@ -55,7 +55,7 @@ pub(super) struct Member<'a> {
     pub source_definition: Definition,
     pub source_guard: Arc<Guard>,
     /// The source before the copy.
-    pub seen: Seen,
+    pub seen: SourceState,
     pub selection: Selection,
     /// The new names of all collections of the group.
     pub renames: Renames,

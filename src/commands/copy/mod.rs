@@ -4,10 +4,10 @@ mod already_done;
 mod cancel;
 mod changes;
 mod checks;
+mod collection_plan;
 mod earlier;
 mod expiry;
 mod facts;
-mod looked;
 mod member;
 mod migration;
 mod plan;
@@ -30,7 +30,7 @@ use super::session::notes::SERVER_TIME;
 use super::session::{self, Claimed, Outcome, Running, Session};
 use super::source::Reads;
 use super::target::{
-    self, Rules, Target, Words, encode_definitions, subject_of, take_back_all, with_complete,
+    self, Rules, Target, Wording, encode_definitions, subject_of, take_back_all, with_complete,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -39,7 +39,7 @@ use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 use crate::sync::Mutex;
 pub(super) use cancel::cancel;
-use looked::{Ends, Looked};
+use collection_plan::{CollectionPlan, Ends};
 use member::Member;
 use plan::{alias, plan};
 use request::first;
@@ -71,7 +71,7 @@ impl CopyOptions {
     /// What is allowed in the target collection.
     fn rules(&self) -> Rules {
         Rules {
-            words: Words::COPY,
+            words: Wording::COPY,
             merge: self.merge,
             on_conflict: self.on_conflict,
             force_schema: self.force_schema,
@@ -141,7 +141,7 @@ impl<'a> CopyOperation<'a> {
 }
 
 impl Operation for CopyOperation<'_> {
-    type Plan = Vec<Looked>;
+    type Plan = Vec<CollectionPlan>;
 
     fn key(&self) -> &Identity {
         &self.identity
@@ -157,7 +157,7 @@ impl Operation for CopyOperation<'_> {
             target, version, ..
         } = self.servers()?;
         alias::check_not_switched(self.session, target, &earlier.state).await?;
-        target::restart_questions(self.session, target, version, earlier, Words::COPY).await
+        target::restart_questions(self.session, target, version, earlier, Wording::COPY).await
     }
 
     async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
@@ -169,23 +169,28 @@ impl Operation for CopyOperation<'_> {
         Ok(())
     }
 
-    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<Looked>> {
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {
         let known = match earlier.filter(|it| !it.is_refused()) {
             Some(earlier) => earlier::known(earlier, &self.requests)?,
             None => Vec::new(),
         };
-        let mut group = Looked::all(self.session, &self.requests, self.ends.clone(), known).await?;
+        let mut group =
+            CollectionPlan::all(self.session, &self.requests, self.ends.clone(), known).await?;
         plan::blocked_writes::estimate(self.session, &mut group).await?;
         Ok(group)
     }
 
-    async fn repeat(&self, group: &Vec<Looked>, finished: &State) -> Result<Option<Outcome>> {
+    async fn repeat(
+        &self,
+        group: &Vec<CollectionPlan>,
+        finished: &State,
+    ) -> Result<Option<Outcome>> {
         already_done::answer_again(self.session, group, finished).await
     }
 
-    async fn dry_run(&self, group: &Vec<Looked>, earlier: Option<&Earlier>) -> Result<()> {
-        for looked in group {
-            plan::dry_run::dry_run(self.session, looked, group, earlier.is_some()).await?;
+    async fn dry_run(&self, group: &Vec<CollectionPlan>, earlier: Option<&Earlier>) -> Result<()> {
+        for planned in group {
+            plan::dry_run::dry_run(self.session, planned, group, earlier.is_some()).await?;
         }
         match earlier.filter(|it| !it.is_refused()) {
             Some(earlier) => earlier::check_in_dry_run(self.session, group, earlier).await,
@@ -195,28 +200,32 @@ impl Operation for CopyOperation<'_> {
 
     async fn questions(
         &self,
-        group: &Vec<Looked>,
+        group: &Vec<CollectionPlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Question>> {
         plan::questions::questions(self.session, group, earlier).await
     }
 
-    fn accept(&mut self, group: &mut Vec<Looked>, risk: &Risk) {
-        let planned = group.iter_mut().map(|looked| &mut looked.request);
+    fn accept(&mut self, group: &mut Vec<CollectionPlan>, risk: &Risk) {
+        let planned = group.iter_mut().map(|planned| &mut planned.request);
         for request in planned.chain(&mut self.requests) {
             request.revectorize |= matches!(risk, Risk::Cost(_));
         }
     }
 
-    async fn check(&mut self, group: &Vec<Looked>, earlier: Option<&Earlier>) -> Result<()> {
+    async fn check(
+        &mut self,
+        group: &Vec<CollectionPlan>,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
         let session = self.session;
-        for looked in group {
-            session.show_plan(&plan(looked));
-            plan::blocked_writes::check_estimate(looked)?;
-            looked.check(session, group).await?;
+        for planned in group {
+            session.show_plan(&plan(planned));
+            plan::blocked_writes::check_estimate(planned)?;
+            planned.check(session, group).await?;
             if earlier.is_none() {
-                looked.check_not_in_use()?;
-                plan::questions::check_cost(looked)?;
+                planned.check_not_in_use()?;
+                plan::questions::check_cost(planned)?;
             }
         }
         // Either address may come from the environment.
@@ -231,7 +240,7 @@ impl Operation for CopyOperation<'_> {
         Ok(())
     }
 
-    async fn recognise(&self, group: &Vec<Looked>, earlier: &Earlier) -> Result<Fate> {
+    async fn recognise(&self, group: &Vec<CollectionPlan>, earlier: &Earlier) -> Result<Fate> {
         let fate = earlier::recognise_targets(self.session, group, earlier).await?;
         if fate == Fate::Continues {
             earlier::check_may_resume(self.session, group, &earlier.state).await?;
@@ -244,13 +253,13 @@ impl Operation for CopyOperation<'_> {
 
     async fn make_room(
         &self,
-        group: &mut Vec<Looked>,
+        group: &mut Vec<CollectionPlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
         if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
             earlier::check_may_restart(self.session, group, &earlier.state).await?;
         }
-        let targets = group.iter().map(|looked| looked.existing(self.session));
+        let targets = group.iter().map(|planned| planned.existing(self.session));
         target::make_room(targets.collect(), earlier).await
     }
 
@@ -258,12 +267,12 @@ impl Operation for CopyOperation<'_> {
         Work::Copy(self.requests.clone())
     }
 
-    async fn begin(&self, group: &mut Vec<Looked>, new: NewJob<'_>) -> Result<Claimed> {
+    async fn begin(&self, group: &mut Vec<CollectionPlan>, new: NewJob<'_>) -> Result<Claimed> {
         let (group, ends) = (&*group, self.servers()?);
         let mut marks = Vec::new();
-        for looked in group {
-            let name = &looked.request.collection;
-            let found = looked.seen.marks(self.session, name, &ends.source).await?;
+        for planned in group {
+            let name = &planned.request.collection;
+            let found = planned.seen.marks(self.session, name, &ends.source).await?;
             marks.push(found.at_source(&self.identity, name));
         }
         let fill = |folder: &JobFolder| {
@@ -273,8 +282,9 @@ impl Operation for CopyOperation<'_> {
             ))
         };
         // The number of selected objects and of those in inactive tenants is unknown.
-        let is_known =
-            |it: &Looked| it.seen.to_activate.is_empty() && !it.request.subset.selects_objects();
+        let is_known = |it: &CollectionPlan| {
+            it.seen.to_activate.is_empty() && !it.request.subset.selects_objects()
+        };
         let server_time = first(group)?.seen.server_time;
         new.create(self.identity.clone(), fill, |state| {
             let total = || group.iter().map(|it| it.seen.count).sum();
@@ -282,8 +292,8 @@ impl Operation for CopyOperation<'_> {
             state.address = Some(ends.target.address().to_owned());
             note_source(state, &ends.source, self.source.reached.as_ref());
             note_wishes(group, state);
-            for (member, looked) in (0..).zip(group) {
-                if let Some(name) = &looked.aliased {
+            for (member, planned) in (0..).zip(group) {
+                if let Some(name) = &planned.aliased {
                     request::ALIASED
                         .of_member(member)
                         .set(state, &name.to_string());
@@ -295,7 +305,7 @@ impl Operation for CopyOperation<'_> {
         })
     }
 
-    async fn run(&mut self, group: Vec<Looked>, claimed: Claimed) -> Result<Outcome> {
+    async fn run(&mut self, group: Vec<CollectionPlan>, claimed: Claimed) -> Result<Outcome> {
         let subject = subject_of(&self.identity.targets().collect::<Vec<&str>>());
         let verb = verb(self, group, &claimed)?;
         let run = Box::pin(self.session.run(&verb, claimed, &subject));
@@ -310,9 +320,9 @@ impl Operation for CopyOperation<'_> {
     }
 }
 
-fn note_wishes(group: &[Looked], state: &mut State) {
-    for (member, looked) in (0..).zip(group) {
-        request::note(&looked.request, member, state);
+fn note_wishes(group: &[CollectionPlan], state: &mut State) {
+    for (member, planned) in (0..).zip(group) {
+        request::note(&planned.request, member, state);
     }
 }
 
@@ -335,12 +345,12 @@ async fn give_up(verb: Copy<'_>, error: Error) -> Error {
 
 fn verb<'a>(
     operation: &CopyOperation<'a>,
-    group: Vec<Looked>,
+    group: Vec<CollectionPlan>,
     claimed: &Claimed,
 ) -> Result<Copy<'a>> {
     let members = (0..)
         .zip(group)
-        .map(|(number, looked)| member(operation, number, looked, claimed));
+        .map(|(number, planned)| member(operation, number, planned, claimed));
     let state = &claimed.state;
     Ok(Copy {
         session: operation.session,
@@ -355,30 +365,30 @@ fn verb<'a>(
 fn member<'a>(
     operation: &CopyOperation<'a>,
     number: job::Member,
-    looked: Looked,
+    planned: CollectionPlan,
     claimed: &Claimed,
 ) -> Result<Member<'a>> {
-    let (session, request) = (operation.session, &looked.request);
+    let (session, request) = (operation.session, &planned.request);
     let (folder, state) = (&claimed.folder, &claimed.state);
-    let (source, target) = (looked.ends.source, looked.ends.target);
+    let (source, target) = (planned.ends.source, planned.ends.target);
     let source_name = request.collection.clone();
     let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
     source_guard.trust()?;
     let guard = Guard::new(target.clone(), request.name.clone(), folder.clone(), state)?;
     let began = session::notes::began(state)?;
-    let selection = expiry::alive(looked.selection, &looked.ends.found.definition, began)?;
+    let selection = expiry::alive(planned.selection, &planned.ends.found.definition, began)?;
     Ok(Member {
         number,
         session,
         request: request.clone(),
         source,
-        source_version: looked.ends.found.version,
-        source_definition: looked.ends.found.definition,
+        source_version: planned.ends.found.version,
+        source_definition: planned.ends.found.definition,
         source_guard: Arc::new(source_guard),
-        seen: looked.seen,
+        seen: planned.seen,
         selection,
-        renames: looked.renames,
-        version: looked.ends.version,
+        renames: planned.renames,
+        version: planned.ends.version,
         is_resumed: claimed.is_resumed,
         began,
         target: Target {
@@ -387,7 +397,7 @@ fn member<'a>(
             folder: folder.clone(),
             guard: Arc::new(guard),
             name: request.name.clone(),
-            definition: looked.fitted.definition,
+            definition: planned.fitted.definition,
             rules: request.rules(),
             is_maker: AtomicBool::new(false),
         },

@@ -1,7 +1,7 @@
 //! Repeats the result of a finished restore if the target collection is unchanged since then.
 
 use crate::commands::diff::RestoredPart;
-use crate::commands::restore::Looked;
+use crate::commands::restore::ArchivePlan;
 use crate::commands::session::add_to_report;
 use crate::commands::session::earlier_outcome;
 use crate::commands::session::{Outcome, Session};
@@ -18,7 +18,7 @@ use crate::weaviate::Client;
 pub(super) async fn answer_again(
     session: &Session,
     client: &Client,
-    group: &[Looked],
+    group: &[ArchivePlan],
     state: &State,
 ) -> Result<Outcome> {
     if let Some(began) = state.address.as_deref()
@@ -33,8 +33,8 @@ pub(super) async fn answer_again(
             .with_kept("nothing was changed by this run")
             .with_hint(format!("pass --restart to restore it at {here}, too")));
     }
-    for looked in group {
-        check_is_as_left(session, looked, state).await?;
+    for planned in group {
+        check_is_as_left(session, planned, state).await?;
     }
     let archives = match group {
         [_] => "this archive",
@@ -45,19 +45,19 @@ pub(super) async fn answer_again(
         state.job
     )));
     let mut outcome = earlier_outcome(session, state)?;
-    for looked in group {
-        let request = &looked.request;
-        let is_wanted = request.verify && request.moves_objects(&looked.archive);
+    for planned in group {
+        let request = &planned.request;
+        let is_wanted = request.verify && request.moves_objects(&planned.archive);
         if is_wanted && !session.is_dry_run {
-            verify_now(session, looked, state, &mut outcome).await?;
+            verify_now(session, planned, state, &mut outcome).await?;
         }
     }
     Ok(outcome)
 }
 
-async fn check_is_as_left(session: &Session, looked: &Looked, state: &State) -> Result<()> {
-    let (client, name) = (&looked.client, &looked.name);
-    let has_tenants = looked.wanted.definition.has_tenants()?;
+async fn check_is_as_left(session: &Session, planned: &ArchivePlan, state: &State) -> Result<()> {
+    let (client, name) = (&planned.client, &planned.name);
+    let has_tenants = planned.wanted.definition.has_tenants()?;
     match changes_since(session, (client, name), state, has_tenants).await? {
         None => Ok(()),
         Some(why) => Err(changed_since(name, state, &why)),
@@ -79,20 +79,20 @@ fn changed_since(name: &CollectionName, state: &State, why: &str) -> Error {
 /// the result as its own.
 async fn verify_now(
     session: &Session,
-    looked: &Looked,
+    planned: &ArchivePlan,
     state: &State,
     outcome: &mut Outcome,
 ) -> Result<()> {
     let folder = session.state.open_job(&state.job)?;
-    let rejected = reconcile::read_rejected(&folder, looked.member)?;
-    let (request, taken) = (&looked.request, looked.precheck(session).inspect().await?);
+    let rejected = reconcile::read_rejected(&folder, planned.member)?;
+    let (request, taken) = (&planned.request, planned.precheck(session).inspect().await?);
     let part = RestoredPart {
-        archive: looked.archive.clone(),
+        archive: planned.archive.clone(),
         selection: taken.selection,
-        definition: looked.fitted.definition.clone(),
-        client: &looked.client,
-        renames: looked.renames.clone(),
-        name: &looked.name,
+        definition: planned.fitted.definition.clone(),
+        client: &planned.client,
+        renames: planned.renames.clone(),
+        name: &planned.name,
         rejected,
         merged: request.merge,
         keeps: request.keeps_existing(),

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use crate::commands::diff;
 use crate::commands::diff::RestoredPart;
 use crate::commands::driver::Earlier;
-use crate::commands::restore::precheck::Taken;
+use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::restore::retry::recognise;
-use crate::commands::restore::{Looked, plan};
+use crate::commands::restore::{ArchivePlan, plan};
 use crate::commands::session::{Session, estimate};
 use crate::commands::target::{ConflictCounts, check_merge, refuse_conflicts};
 use crate::error::Result;
@@ -19,27 +19,31 @@ use crate::weaviate::Collection;
 pub(super) async fn dry_run(
     session: &Session,
     identity: &Identity,
-    looked: &Looked,
+    planned: &ArchivePlan,
     earlier: Option<&Earlier>,
 ) -> Result<()> {
-    let request = &looked.request;
-    let decided = decide(session, identity, looked, earlier).await;
+    let request = &planned.request;
+    let decided = decide(session, identity, planned, earlier).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.words(request.on_conflict),
-        _ => plan::conflicts(looked).to_owned(),
+        _ => plan::conflicts(planned).to_owned(),
     };
     let selects = request.subset.selects_objects();
-    let selected = looked.contents.get().filter(|_| selects).map(|it| it.count);
-    let mut plan = plan::plan_with(looked, &conflicts, selected);
-    let (archive, selection) = (&looked.archive, &looked.selection);
-    let objects = selected.unwrap_or_else(|| looked.expected());
+    let selected = planned
+        .contents
+        .get()
+        .filter(|_| selects)
+        .map(|it| it.count);
+    let mut plan = plan::plan_with(planned, &conflicts, selected);
+    let (archive, selection) = (&planned.archive, &planned.selection);
+    let objects = selected.unwrap_or_else(|| planned.expected());
     estimate::describe_restore(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
     let different = decided?.map_or(0, |conflicts| conflicts.different);
     if different > 0 && request.on_conflict == ConflictPolicy::Fail {
         return Err(refuse_conflicts(
-            &looked.name,
-            looked.rules().words,
+            &planned.name,
+            planned.rules().words,
             different,
         ));
     }
@@ -50,35 +54,35 @@ pub(super) async fn dry_run(
 async fn decide(
     session: &Session,
     identity: &Identity,
-    looked: &Looked,
+    planned: &ArchivePlan,
     earlier: Option<&Earlier>,
 ) -> Result<Option<ConflictCounts>> {
-    looked.check(session, earlier).await?;
+    planned.check(session, earlier).await?;
     if earlier.is_some() {
         return Ok(None);
     }
-    looked.existing(session).check(None).await?;
-    if let Some(retry) = &looked.request.retry {
+    planned.existing(session).check(None).await?;
+    if let Some(retry) = &planned.request.retry {
         let folder = session.state.open_job(&retry.job)?;
-        recognise(session, identity, &folder, looked).await?;
+        recognise(session, identity, &folder, planned).await?;
     }
-    let taken = looked.precheck(session).inspect().await?;
-    let Collection::Found(found) = &looked.there else {
+    let taken = planned.precheck(session).inspect().await?;
+    let Collection::Found(found) = &planned.there else {
         return Ok(None);
     };
-    let definitions = (&looked.fitted.definition, found);
-    check_merge(session, looked.rules(), &looked.name, definitions)?;
-    if !looked.request.moves_objects(&looked.archive) {
+    let definitions = (&planned.fitted.definition, found);
+    check_merge(session, planned.rules(), &planned.name, definitions)?;
+    if !planned.request.moves_objects(&planned.archive) {
         return Ok(None);
     }
-    count_conflicts(session, looked, taken).await.map(Some)
+    count_conflicts(session, planned, taken).await.map(Some)
 }
 
 /// Compares like `--verify`; reads both ends once.
 async fn count_conflicts(
     session: &Session,
-    looked: &Looked,
-    taken: Taken,
+    planned: &ArchivePlan,
+    taken: SelectedPart,
 ) -> Result<ConflictCounts> {
     // The comparison must not print its own plan and progress.
     let quiet = Session {
@@ -86,12 +90,12 @@ async fn count_conflicts(
         ..session.clone()
     };
     let part = RestoredPart {
-        archive: looked.archive.clone(),
+        archive: planned.archive.clone(),
         selection: taken.selection,
-        definition: looked.fitted.definition.clone(),
-        client: &looked.client,
-        renames: looked.renames.clone(),
-        name: &looked.name,
+        definition: planned.fitted.definition.clone(),
+        client: &planned.client,
+        renames: planned.renames.clone(),
+        name: &planned.name,
         rejected: BTreeSet::new(),
         merged: true,
         keeps: false,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::commands::diff;
 use crate::commands::diff::RestoredPart;
 use crate::commands::driver::{Earlier, Fate};
-use crate::commands::restore::Looked;
+use crate::commands::restore::ArchivePlan;
 use crate::commands::session::Session;
 use crate::commands::target::has_only_active_tenants;
 use crate::error::Result;
@@ -14,10 +14,10 @@ use crate::model::Definition;
 
 pub(super) async fn recognise(
     session: &Session,
-    looked: &Looked,
+    planned: &ArchivePlan,
     earlier: &Earlier,
 ) -> Result<Fate> {
-    let request = &looked.request;
+    let request = &planned.request;
     let tally = |job: &Job| match request.merge {
         // The earlier job has written to the collection, so it must be recognised.
         true if request.retry.is_some() => Tally {
@@ -26,11 +26,11 @@ pub(super) async fn recognise(
         },
         // A merge is planned again as a whole; what was created is known by what this collection holds.
         true => job.tally,
-        false => job.tally_of(looked.member),
+        false => job.tally_of(planned.member),
     };
     let holds_nothing_of_others =
-        async |found: &Definition| holds_nothing_of_others(session, looked, found).await;
-    let existing = looked.existing(session);
+        async |found: &Definition| holds_nothing_of_others(session, planned, found).await;
+    let existing = planned.existing(session);
     existing
         .recognise(earlier, tally, holds_nothing_of_others)
         .await
@@ -40,26 +40,26 @@ pub(super) async fn recognise(
 /// case if a run was killed during its first batches.
 async fn holds_nothing_of_others(
     session: &Session,
-    looked: &Looked,
+    planned: &ArchivePlan,
     found: &Definition,
 ) -> Result<bool> {
-    let (client, name) = (&looked.client, &looked.name);
+    let (client, name) = (&planned.client, &planned.name);
     let policy = session.context().policy;
     let look = || has_only_active_tenants(client, name, found);
     if !policy.run("list tenants", look).await? {
         return Ok(false);
     }
     // Nothing was committed, so no references were written: they follow when all objects are there.
-    let mut selection = looked.selection.clone();
-    let references = looked.fitted.definition.references()?.into_iter();
+    let mut selection = planned.selection.clone();
+    let references = planned.fitted.definition.references()?.into_iter();
     let references = references.map(|property| property.name);
     selection.left_out_properties.extend(references);
     let part = RestoredPart {
-        archive: looked.archive.clone(),
+        archive: planned.archive.clone(),
         selection,
-        definition: looked.fitted.definition.clone(),
-        client: &looked.client,
-        renames: looked.renames.clone(),
+        definition: planned.fitted.definition.clone(),
+        client: &planned.client,
+        renames: planned.renames.clone(),
         name,
         rejected: BTreeSet::new(),
         merged: false,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::commands::facts::learned_by;
-use crate::commands::restore::precheck::Taken;
+use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::target::{Aliases, Made};
 use crate::commands::verify::stage::Verification;
 use crate::engine;
@@ -58,7 +58,7 @@ impl engine::Learned for RestoreFacts {
 /// The results of the stages for one collection.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct MemberFacts {
-    created: Option<(Taken, Made)>,
+    created: Option<(SelectedPart, Made)>,
     counted: Option<u64>,
     /// The tenants that hold fewer objects than the archive, with the difference.
     #[serde(default)]
@@ -81,12 +81,12 @@ impl RestoreFacts {
 }
 
 impl MemberFacts {
-    pub fn create(&mut self, taken: Taken, made: Made) {
+    pub fn create(&mut self, taken: SelectedPart, made: Made) {
         self.created = Some((taken, made));
     }
 
     /// The part of the archive that is restored.
-    pub fn taken(&self) -> Result<&Taken> {
+    pub fn taken(&self) -> Result<&SelectedPart> {
         learned_by(Stage::Create, self.created.as_ref()).map(|(taken, _)| taken)
     }
 

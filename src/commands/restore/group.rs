@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::archive::Archive;
 use crate::commands::restore::request::{Part, identity};
-use crate::commands::restore::{Looked, RestoreOperation, RestoreOptions};
+use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::commands::target::bad_reference;
 use crate::error::{Error, Kind, Result};
@@ -66,12 +66,12 @@ impl Group {
 
 /// Refuses `--tenant` if it would select everything. A group may include collections without tenants that the others refer
 /// to.
-pub(super) fn check_has_tenants(group: &[Looked]) -> Result<()> {
+pub(super) fn check_has_tenants(group: &[ArchivePlan]) -> Result<()> {
     let Some(first) = group.first().filter(|it| !it.request.tenants.is_empty()) else {
         return Ok(());
     };
-    for looked in group {
-        if looked.wanted.definition.has_tenants()? {
+    for planned in group {
+        if planned.wanted.definition.has_tenants()? {
             return Ok(());
         }
     }
@@ -84,16 +84,16 @@ pub(super) fn check_has_tenants(group: &[Looked]) -> Result<()> {
 
 /// Refuses references to missing collections. The server accepts neither such objects nor a definition with such a
 /// property.
-pub(super) async fn check_references(session: &Session, group: &[Looked]) -> Result<()> {
+pub(super) async fn check_references(session: &Session, group: &[ArchivePlan]) -> Result<()> {
     let others = group.iter();
     let others: Vec<(&CollectionName, &Definition)> = others
-        .map(|looked| (&looked.name, &looked.fitted.definition))
+        .map(|planned| (&planned.name, &planned.fitted.definition))
         .collect();
-    for looked in group {
-        let definition = &looked.fitted.definition;
-        let bad = bad_reference(session, &looked.client, definition, &others);
+    for planned in group {
+        let definition = &planned.fitted.definition;
+        let bad = bad_reference(session, &planned.client, definition, &others);
         let Some(bad) = bad.await? else { continue };
-        let (target, name) = (&bad.target, &looked.name);
+        let (target, name) = (&bad.target, &planned.name);
         let why = match bad.is_there {
             true => format!("`{target}`, which has tenants, and `{name}` has none"),
             false => format!("`{target}`, which is neither restored with it nor on the server"),
@@ -102,7 +102,7 @@ pub(super) async fn check_references(session: &Session, group: &[Looked]) -> Res
             Kind::Incompatible,
             format!("property `{}` of `{name}` refers to {why}", bad.property),
         )
-        .of_member(looked.member)
+        .of_member(planned.member)
         .with_kept("nothing was written")
         .with_hint(match bad.meant_type() {
             Some(hint) => hint,
@@ -138,7 +138,7 @@ impl RestoreOperation<'_> {
             let Some(member) = error.member() else {
                 return Err(error);
             };
-            group.retain(|looked| looked.member != member);
+            group.retain(|planned| planned.member != member);
             found.push((member as usize, error));
         }
         Ok(found)

@@ -14,11 +14,11 @@ use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::contents;
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
-use crate::commands::restore::precheck::{Precheck, Taken};
+use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::references::ReferenceSource;
 use crate::commands::session::Session;
 use crate::commands::target::{
-    Aliases, ConflictSink, ContentHasher, ExistingObjects, Target, Words, refuse_conflict,
+    Aliases, ConflictSink, ContentHasher, ExistingObjects, Target, Wording, refuse_conflict,
 };
 use crate::commands::verify::stage;
 use crate::commands::verify::stage::Verification;
@@ -55,7 +55,7 @@ pub(super) struct Member<'a> {
 
 impl Member<'_> {
     /// Checks the archive. Refuses objects that the collection would change or lose.
-    pub async fn inspect(&self) -> Result<Taken> {
+    pub async fn inspect(&self) -> Result<SelectedPart> {
         let precheck = Precheck {
             session: self.session,
             request: &self.request,
@@ -149,7 +149,7 @@ impl Member<'_> {
         };
         match found.shown.iter().find_map(differs) {
             None => Ok(()),
-            Some(key) => Err(refuse_conflict(&self.target.name, Words::RESTORE, &key)
+            Some(key) => Err(refuse_conflict(&self.target.name, Wording::RESTORE, &key)
                 .with_kept("nothing was written")),
         }
     }

@@ -30,7 +30,7 @@ use super::request::{RestoreOptions, Work};
 use super::server::Server;
 use super::session::{Claimed, Outcome, Running, Session};
 use super::target::{
-    self, Existing, Rules, Target, Wanted, Words, check_lacks, check_modules, subject_of,
+    self, Existing, Rules, Target, Wanted, Wording, check_lacks, check_modules, subject_of,
     take_back_all, to_server, warn_of_erased,
 };
 use super::verify::stage;
@@ -69,7 +69,7 @@ impl RestoreOptions {
     /// What is allowed in the target collection. Not every property may be in the archive.
     fn rules(&self, archive: &Archive) -> Rules {
         Rules {
-            words: Words::RESTORE,
+            words: Wording::RESTORE,
             merge: self.merge,
             on_conflict: self.on_conflict,
             force_schema: self.force_schema,
@@ -98,7 +98,7 @@ impl RestoreOptions {
 }
 
 /// What is known about an archive and its target before anything is written.
-pub(super) struct Looked {
+pub(super) struct ArchivePlan {
     request: RestoreOptions,
     archive: Archive,
     client: Arc<Client>,
@@ -121,7 +121,7 @@ pub(super) struct Looked {
     contents: OnceCell<contents::Contents>,
 }
 
-impl Looked {
+impl ArchivePlan {
     fn precheck<'a>(&'a self, session: &'a Session) -> Precheck<'a> {
         Precheck {
             session,
@@ -145,7 +145,7 @@ impl Looked {
         check_lacks(session, (client, &self.version), &self.fitted, wishes)?;
         warn_of_erased(session, &self.there, wishes)?;
         if !matches!(self.there, Collection::Found(_)) {
-            check_modules(session, client, &self.fitted.definition, Words::RESTORE).await?;
+            check_modules(session, client, &self.fitted.definition, Wording::RESTORE).await?;
         }
         // With a key that cannot see all tenants or objects, the restore could not count what it has written.
         if self.wanted.definition.has_tenants()? {
@@ -205,8 +205,8 @@ impl Looked {
 }
 
 /// The archives that the job reads. Those without rejected objects are only needed for the new names in references.
-fn at_work(group: &[Looked]) -> impl Iterator<Item = &Looked> {
-    group.iter().filter(|looked| looked.request.has_work())
+fn at_work(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
+    group.iter().filter(|planned| planned.request.has_work())
 }
 
 /// Restores archives as one job: first all definitions, then all objects, then all references. Before anything is
@@ -276,7 +276,7 @@ impl<'a> RestoreOperation<'a> {
     }
 
     /// Looks up the target collection of every archive.
-    pub(super) async fn look(&self) -> Result<Vec<Looked>> {
+    pub(super) async fn look(&self) -> Result<Vec<ArchivePlan>> {
         let (client, group) = (&self.client, &self.group);
         let version = lookup::version_and_grpc(self.session, client).await?;
         let policy = self.session.context().policy;
@@ -286,7 +286,7 @@ impl<'a> RestoreOperation<'a> {
             let there = policy.run("find the collection", look).await?;
             let part = part.completed(request, &there)?;
             let fitted = to_server(&part.wanted.definition, &version)?;
-            all.push(Looked {
+            all.push(ArchivePlan {
                 request: request.clone(),
                 selection: selection::selection(request, &part.archive, &fitted.definition)?,
                 contents: OnceCell::new(),
@@ -308,7 +308,7 @@ impl<'a> RestoreOperation<'a> {
 }
 
 impl Operation for RestoreOperation<'_> {
-    type Plan = Vec<Looked>;
+    type Plan = Vec<ArchivePlan>;
 
     fn key(&self) -> &Identity {
         &self.group.identity
@@ -326,21 +326,21 @@ impl Operation for RestoreOperation<'_> {
             &self.client,
             &version,
             earlier,
-            Words::RESTORE,
+            Wording::RESTORE,
         )
         .await
     }
 
-    async fn plan(&mut self, _: Option<&Earlier>) -> Result<Vec<Looked>> {
+    async fn plan(&mut self, _: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
         let group = self.look().await?;
-        for warning in group.iter().flat_map(|looked| looked.archive.warnings()) {
+        for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
         group.iter().try_for_each(questions::check_flat)?;
         Ok(group)
     }
 
-    async fn repeat(&self, group: &Vec<Looked>, finished: &State) -> Result<Option<Outcome>> {
+    async fn repeat(&self, group: &Vec<ArchivePlan>, finished: &State) -> Result<Option<Outcome>> {
         // Rejects may be sent any number of times.
         if self.is_retry() {
             return Ok(None);
@@ -350,16 +350,16 @@ impl Operation for RestoreOperation<'_> {
             .map(Some)
     }
 
-    async fn dry_run(&self, group: &Vec<Looked>, earlier: Option<&Earlier>) -> Result<()> {
-        for looked in at_work(group) {
-            dry_run::dry_run(self.session, self.key(), looked, earlier).await?;
+    async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
+        for planned in at_work(group) {
+            dry_run::dry_run(self.session, self.key(), planned, earlier).await?;
         }
         check_references(self.session, group).await
     }
 
     async fn questions(
         &self,
-        group: &Vec<Looked>,
+        group: &Vec<ArchivePlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Question>> {
         // Sending rejects again overwrites nothing that was changed since.
@@ -371,32 +371,32 @@ impl Operation for RestoreOperation<'_> {
         Ok(all)
     }
 
-    fn accept(&mut self, group: &mut Vec<Looked>, risk: &Risk) {
-        let planned = group.iter_mut().map(|looked| &mut looked.request);
+    fn accept(&mut self, group: &mut Vec<ArchivePlan>, risk: &Risk) {
+        let planned = group.iter_mut().map(|planned| &mut planned.request);
         for request in planned.chain(&mut self.requests) {
             request.revectorize |= matches!(risk, Risk::Cost(_));
         }
     }
 
-    async fn check(&mut self, group: &Vec<Looked>, earlier: Option<&Earlier>) -> Result<()> {
+    async fn check(&mut self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
         let session = self.session;
-        let archives = group.iter().map(|looked| &looked.archive);
+        let archives = group.iter().map(|planned| &planned.archive);
         let in_use = self
             .in_use
             .insert(ArchivesInUse::of_restore(&self.group.identity, archives)?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
-        for looked in at_work(group) {
-            session.show_plan(&plan(looked));
-            looked.check(session, earlier).await?;
+        for planned in at_work(group) {
+            session.show_plan(&plan(planned));
+            planned.check(session, earlier).await?;
         }
         check_references(session, group).await
     }
 
-    async fn recognise(&self, group: &Vec<Looked>, earlier: &Earlier) -> Result<Fate> {
+    async fn recognise(&self, group: &Vec<ArchivePlan>, earlier: &Earlier) -> Result<Fate> {
         let mut fate = Fate::Continues;
-        for looked in at_work(group) {
+        for planned in at_work(group) {
             if let replaced @ Fate::Replaced(_) =
-                earlier::recognise(self.session, looked, earlier).await?
+                earlier::recognise(self.session, planned, earlier).await?
             {
                 fate = replaced;
             }
@@ -411,7 +411,7 @@ impl Operation for RestoreOperation<'_> {
 
     async fn make_room(
         &self,
-        group: &mut Vec<Looked>,
+        group: &mut Vec<ArchivePlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
         if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
@@ -419,9 +419,9 @@ impl Operation for RestoreOperation<'_> {
             // The objects may have been compared with a collection that is deleted now.
             group
                 .iter_mut()
-                .for_each(|looked| drop(looked.contents.take()));
+                .for_each(|planned| drop(planned.contents.take()));
         }
-        let targets = at_work(group).map(|looked| looked.existing(self.session));
+        let targets = at_work(group).map(|planned| planned.existing(self.session));
         target::make_room(targets.collect(), earlier).await
     }
 
@@ -429,7 +429,7 @@ impl Operation for RestoreOperation<'_> {
         Work::Restore(self.requests.clone())
     }
 
-    async fn begin(&self, group: &mut Vec<Looked>, new: NewJob<'_>) -> Result<Claimed> {
+    async fn begin(&self, group: &mut Vec<ArchivePlan>, new: NewJob<'_>) -> Result<Claimed> {
         let requests = &self.requests;
         let copied = Copied::of(self.session, self.key(), group).await?;
         let fill = |folder: &JobFolder| copied.iter().try_for_each(|copied| copied.save(folder));
@@ -440,7 +440,7 @@ impl Operation for RestoreOperation<'_> {
             let is_known = !requests
                 .iter()
                 .any(|request| request.subset.selects_objects());
-            state.total = is_known.then(|| group.iter().map(Looked::expected).sum());
+            state.total = is_known.then(|| group.iter().map(ArchivePlan::expected).sum());
             state.address = Some(self.client.address().to_owned());
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
@@ -450,9 +450,11 @@ impl Operation for RestoreOperation<'_> {
         })
     }
 
-    async fn run(&mut self, group: Vec<Looked>, claimed: Claimed) -> Result<Outcome> {
+    async fn run(&mut self, group: Vec<ArchivePlan>, claimed: Claimed) -> Result<Outcome> {
         let (session, folder) = (self.session, claimed.folder.clone());
-        let names: Vec<&str> = at_work(&group).map(|looked| looked.name.as_str()).collect();
+        let names: Vec<&str> = at_work(&group)
+            .map(|planned| planned.name.as_str())
+            .collect();
         let subject = subject_of(&names);
         let verb = verb(session, group, &claimed)?;
         let error = match session.run(&verb, claimed, &subject).await {
@@ -471,29 +473,40 @@ impl Operation for RestoreOperation<'_> {
     }
 }
 
-fn verb<'a>(session: &'a Session, group: Vec<Looked>, claimed: &Claimed) -> Result<Restore<'a>> {
+fn verb<'a>(
+    session: &'a Session,
+    group: Vec<ArchivePlan>,
+    claimed: &Claimed,
+) -> Result<Restore<'a>> {
     let folder = &claimed.folder;
     let mut members = Vec::new();
-    for looked in group.into_iter().filter(|looked| looked.request.has_work()) {
-        let (client, name, rules) = (looked.client.clone(), looked.name.clone(), looked.rules());
+    for planned in group
+        .into_iter()
+        .filter(|planned| planned.request.has_work())
+    {
+        let (client, name, rules) = (
+            planned.client.clone(),
+            planned.name.clone(),
+            planned.rules(),
+        );
         let guard = Guard::new(client, name, folder.clone(), &claimed.state)?;
         members.push(Member {
             session,
-            request: looked.request,
-            archive: Arc::new(looked.archive),
-            version: version_numbers(&looked.version).unwrap_or_default(),
-            contents: looked.contents,
-            selection: looked.selection,
-            number: looked.member,
-            renames: looked.renames,
+            request: planned.request,
+            archive: Arc::new(planned.archive),
+            version: version_numbers(&planned.version).unwrap_or_default(),
+            contents: planned.contents,
+            selection: planned.selection,
+            number: planned.member,
+            renames: planned.renames,
             is_resumed: claimed.is_resumed,
             target: Target {
                 session,
-                client: looked.client,
+                client: planned.client,
                 folder: folder.clone(),
                 guard: Arc::new(guard),
-                name: looked.name,
-                definition: looked.fitted.definition,
+                name: planned.name,
+                definition: planned.fitted.definition,
                 rules,
                 is_maker: AtomicBool::new(false),
             },

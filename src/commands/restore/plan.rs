@@ -2,30 +2,30 @@
 
 use crate::commands::lookup;
 use crate::commands::restore::report::words_of_others;
-use crate::commands::restore::{Looked, RestoreOptions};
+use crate::commands::restore::{ArchivePlan, RestoreOptions};
 use crate::commands::target::describe_existence;
 use crate::count::grouped;
 use crate::event::Plan;
 use crate::weaviate::Collection;
 
 /// The plan for dry runs and questions.
-pub(super) fn plan(looked: &Looked) -> Plan {
-    plan_with(looked, conflicts(looked), None)
+pub(super) fn plan(planned: &ArchivePlan) -> Plan {
+    plan_with(planned, conflicts(planned), None)
 }
 
 /// The possible conflicts, as far as they are known without a comparison.
-pub(super) fn conflicts(looked: &Looked) -> &'static str {
-    let is_merged = looked.request.merge && matches!(looked.there, Collection::Found(_));
-    if is_merged && !looked.request.moves_objects(&looked.archive) {
+pub(super) fn conflicts(planned: &ArchivePlan) -> &'static str {
+    let is_merged = planned.request.merge && matches!(planned.there, Collection::Found(_));
+    if is_merged && !planned.request.moves_objects(&planned.archive) {
         return "none: no objects are restored";
     }
-    looked.rules().conflicts(&looked.there)
+    planned.rules().conflicts(&planned.there)
 }
 
 /// `selected` is the number of objects that match the selection, if they were counted.
-pub(super) fn plan_with(looked: &Looked, conflicts: &str, selected: Option<u64>) -> Plan {
-    let request = &looked.request;
-    let (archive, name) = (&looked.archive, &looked.name);
+pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option<u64>) -> Plan {
+    let request = &planned.request;
+    let (archive, name) = (&planned.archive, &planned.name);
     let path = request.archive.display();
     let mut plan = Plan::new(match &request.retry {
         None => format!("restore `{path}` as collection `{name}`"),
@@ -35,8 +35,8 @@ pub(super) fn plan_with(looked: &Looked, conflicts: &str, selected: Option<u64>)
         ),
     });
     let header = archive.header();
-    plan.server(looked.client.address(), &looked.version);
-    describe_existence(&mut plan, &looked.there);
+    plan.server(planned.client.address(), &planned.version);
+    describe_existence(&mut plan, &planned.there);
     plan.field(
         "archive of",
         format!(
@@ -49,11 +49,14 @@ pub(super) fn plan_with(looked: &Looked, conflicts: &str, selected: Option<u64>)
         plan.words("column", column);
     }
     let subset = &request.subset;
-    subset.describe(&mut plan, looked.expected(), selected);
-    looked
-        .rules()
-        .describe_definition(&mut plan, &looked.wanted, &looked.fitted, &looked.there);
-    plan.typed("tenants", tenants(request, looked), tenant_count(looked));
+    subset.describe(&mut plan, planned.expected(), selected);
+    planned.rules().describe_definition(
+        &mut plan,
+        &planned.wanted,
+        &planned.fitted,
+        &planned.there,
+    );
+    plan.typed("tenants", tenants(request, planned), tenant_count(planned));
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
     }
@@ -73,23 +76,23 @@ pub(super) fn plan_with(looked: &Looked, conflicts: &str, selected: Option<u64>)
         );
     }
     plan.field("conflicts", conflicts);
-    plan.field("protocol", lookup::protocol(&looked.client));
+    plan.field("protocol", lookup::protocol(&planned.client));
     plan
 }
 
 /// The number of tenants that are created.
-fn tenant_count(looked: &Looked) -> usize {
-    match &looked.selection.tenants {
+fn tenant_count(planned: &ArchivePlan) -> usize {
+    match &planned.selection.tenants {
         Some(selected) => selected.len(),
-        None => looked.archive.tenants().len(),
+        None => planned.archive.tenants().len(),
     }
 }
 
 /// The number of tenants that are created, and why others are not.
-fn tenants(request: &RestoreOptions, looked: &Looked) -> String {
-    let archive = &looked.archive;
+fn tenants(request: &RestoreOptions, planned: &ArchivePlan) -> String {
+    let archive = &planned.archive;
     let all = grouped(archive.tenants().len() as u64);
-    let mut words = match &looked.selection.tenants {
+    let mut words = match &planned.selection.tenants {
         _ if archive.tenants().is_empty() => "none".to_owned(),
         None => all,
         Some(selected) => {

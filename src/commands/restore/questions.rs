@@ -4,7 +4,7 @@
 use crate::commands::driver::Earlier;
 use crate::commands::question::{Question, Risk};
 use crate::commands::restore::plan::plan;
-use crate::commands::restore::{Looked, RestoreOperation};
+use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -13,14 +13,14 @@ use crate::weaviate::Collection;
 /// One question for each collection in which a merge may overwrite data.
 pub(in crate::commands) async fn merge_questions(
     session: &Session,
-    group: &[Looked],
+    group: &[ArchivePlan],
     earlier: Option<&Earlier>,
 ) -> Result<Vec<Question>> {
     let mut questions = Vec::new();
-    for looked in group.iter().filter(|looked| looked.request.merge) {
-        let existing = looked.existing(session);
+    for planned in group.iter().filter(|planned| planned.request.merge) {
+        let existing = planned.existing(session);
         if !existing.is_confirmed(earlier).await? && existing.has_data().await? {
-            questions.push(Risk::DataLoss(looked.name.clone()).of(plan(looked)));
+            questions.push(Risk::DataLoss(planned.name.clone()).of(plan(planned)));
         }
     }
     Ok(questions)
@@ -29,13 +29,13 @@ pub(in crate::commands) async fn merge_questions(
 /// One question for each collection whose server would compute vectors, because that costs money.
 pub(in crate::commands) async fn cost_questions(
     session: &Session,
-    group: &[Looked],
+    group: &[ArchivePlan],
     earlier: Option<&Earlier>,
 ) -> Result<Vec<Question>> {
     let mut questions = Vec::new();
-    for looked in group {
-        if let Some(cost) = cost(session, looked, earlier).await? {
-            let mut plan = plan(looked);
+    for planned in group {
+        if let Some(cost) = cost(session, planned, earlier).await? {
+            let mut plan = plan(planned);
             plan.field("vectors to be computed", &cost);
             questions.push(Risk::Cost(cost).of(plan));
         }
@@ -46,10 +46,10 @@ pub(in crate::commands) async fn cost_questions(
 /// Refuses objects without vectors in a collection with a vectorizer, unless the user has confirmed the cost.
 pub(super) async fn check_cost(
     session: &Session,
-    looked: &Looked,
+    planned: &ArchivePlan,
     earlier: Option<&Earlier>,
 ) -> Result<()> {
-    let Some(cost) = cost(session, looked, earlier).await? else {
+    let Some(cost) = cost(session, planned, earlier).await? else {
         return Ok(());
     };
     Err(Error::new(Kind::Declined, format!("not confirmed: {cost}"))
@@ -60,21 +60,21 @@ pub(super) async fn check_cost(
 /// The vectors that the server would compute, unless the user has confirmed that.
 async fn cost(
     session: &Session,
-    looked: &Looked,
+    planned: &ArchivePlan,
     earlier: Option<&Earlier>,
 ) -> Result<Option<String>> {
-    let request = &looked.request;
-    let there = match &looked.there {
+    let request = &planned.request;
+    let there = match &planned.there {
         Collection::Found(there) if request.merge => Some(there),
         _ => None,
     };
     // The server uses the modules of the target collection, whatever the archive says.
-    let modules = there.unwrap_or(&looked.fitted.definition).vectorizers()?;
+    let modules = there.unwrap_or(&planned.fitted.definition).vectorizers()?;
     let is_confirmed = request.revectorize || earlier.is_some_and(Earlier::continues);
-    if modules.is_empty() || is_confirmed || !request.moves_objects(&looked.archive) {
+    if modules.is_empty() || is_confirmed || !request.moves_objects(&planned.archive) {
         return Ok(None);
     }
-    let precheck = looked.precheck(session);
+    let precheck = planned.precheck(session);
     let contents = precheck.contents(there).await?;
     let mut each = Vec::new();
     for (vector, module) in modules {
@@ -90,15 +90,15 @@ async fn cost(
 }
 
 /// The objects without `properties`, unless the user has said what their members are.
-fn flat_objects(looked: &Looked) -> Option<String> {
-    let (request, count) = (&looked.request, looked.archive.foreign()?.flat);
-    let is_open = count > 0 && !request.reading.flat && request.moves_objects(&looked.archive);
+fn flat_objects(planned: &ArchivePlan) -> Option<String> {
+    let (request, count) = (&planned.request, planned.archive.foreign()?.flat);
+    let is_open = count > 0 && !request.reading.flat && request.moves_objects(&planned.archive);
     is_open.then(|| format!("{} without `properties`", counted(count, "object")))
 }
 
 /// Objects without `properties` may be anything; the user confirms what they are taken for.
-pub(super) fn check_flat(looked: &Looked) -> Result<()> {
-    let Some(objects) = flat_objects(looked) else {
+pub(super) fn check_flat(planned: &ArchivePlan) -> Result<()> {
+    let Some(objects) = flat_objects(planned) else {
         return Ok(());
     };
     Err(Error::new(Kind::Incompatible, objects)
@@ -117,12 +117,12 @@ impl RestoreOperation<'_> {
         if files.all(|file| file.flat == 0) {
             return Ok(Vec::new());
         }
-        let question = |looked: &Looked| {
+        let question = |planned: &ArchivePlan| {
             let text = format!(
                 "{}: their other members are restored as properties",
-                flat_objects(looked)?
+                flat_objects(planned)?
             );
-            Some(Risk::FlatObjects(text).of(plan(looked)))
+            Some(Risk::FlatObjects(text).of(plan(planned)))
         };
         Ok(self.look().await?.iter().filter_map(question).collect())
     }

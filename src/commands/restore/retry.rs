@@ -8,7 +8,7 @@ use crate::commands::driver::Earlier;
 use crate::commands::identity::{Marks, Same, ask, check_address, is_vouched_for};
 use crate::commands::reconcile;
 use crate::commands::request::Retry;
-use crate::commands::restore::{Looked, RestoreOperation, RestoreOptions, at_work};
+use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, at_work};
 use crate::commands::session::Session;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::count::{counted, grouped};
@@ -145,10 +145,10 @@ pub(super) async fn recognise(
     session: &Session,
     identity: &Identity,
     folder: &JobFolder,
-    looked: &Looked,
+    planned: &ArchivePlan,
 ) -> Result<Marks> {
     let state = &folder.state()?;
-    let (client, name) = (&looked.client, &looked.name);
+    let (client, name) = (&planned.client, &planned.name);
     check_address(session, state, client)?;
     if identity.archive_hash != state.spec.identity.archive_hash {
         let what = format!(
@@ -196,19 +196,19 @@ impl Copied {
     pub async fn of(
         session: &Session,
         identity: &Identity,
-        group: &[Looked],
+        group: &[ArchivePlan],
     ) -> Result<Option<Copied>> {
         let Some(retry) = group
             .first()
-            .and_then(|looked| looked.request.retry.as_ref())
+            .and_then(|planned| planned.request.retry.as_ref())
         else {
             return Ok(None);
         };
         let folder = session.state.open_job(&retry.job)?;
         let state = folder.state()?;
         let mut marks = Vec::new();
-        for looked in at_work(group) {
-            marks.push(recognise(session, identity, &folder, looked).await?);
+        for planned in at_work(group) {
+            marks.push(recognise(session, identity, &folder, planned).await?);
         }
         Ok(Some(Copied {
             rejects: rejects_of(&folder, &state)?,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::lookup;
-use crate::commands::lookup::Found;
+use crate::commands::lookup::LiveCollection;
 use crate::commands::source::Reads;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -49,7 +49,11 @@ pub(super) struct Choice {
     pub(super) selected: Option<BTreeSet<String>>,
 }
 
-pub(super) fn choose(tenants: &[TenantState], found: &Found, reads: Reads<'_>) -> Result<Choice> {
+pub(super) fn choose(
+    tenants: &[TenantState],
+    found: &LiveCollection,
+    reads: Reads<'_>,
+) -> Result<Choice> {
     let collection = reads.collection;
     if !found.definition.has_tenants()? {
         return match reads.tenants.first() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::archive::tenants_hash;
 use crate::commands::identity::{Marks, first_witnesses};
 use crate::commands::lookup;
-use crate::commands::lookup::Found;
+use crate::commands::lookup::LiveCollection;
 use crate::commands::reconcile;
 use crate::commands::session::Session;
 use crate::commands::source::Reads;
@@ -27,7 +27,7 @@ const SELECTED: Note<String> = Note::named("selected tenants");
 const WITNESSED_TENANTS: usize = 16;
 
 /// The state of the collection before the job.
-pub(in crate::commands) struct Seen {
+pub(in crate::commands) struct SourceState {
     pub incarnation: Incarnation,
     /// Every tenant of the collection.
     pub tenants: Vec<TenantState>,
@@ -53,11 +53,11 @@ pub(in crate::commands) struct Seen {
     pub plan: ReadPlan,
 }
 
-impl Seen {
+impl SourceState {
     pub async fn look(
         session: &Session,
         client: &Client,
-        found: &Found,
+        found: &LiveCollection,
         reads: Reads<'_>,
         activated: &BTreeSet<String>,
     ) -> Result<Self> {
@@ -109,7 +109,7 @@ impl Seen {
         let server_time = policy
             .run("read the server's time", || client.server_time())
             .await?;
-        Ok(Seen {
+        Ok(SourceState {
             incarnation,
             tenants,
             chosen: chosen.into_iter().collect(),

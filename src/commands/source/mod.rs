@@ -4,7 +4,7 @@ mod choice;
 mod inspect;
 
 pub use choice::Inactive;
-pub(super) use inspect::{Seen, describe_aliases, list_aliases};
+pub(super) use inspect::{SourceState, describe_aliases, list_aliases};
 
 use crate::model::CollectionName;
 

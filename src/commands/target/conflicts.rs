@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::commands::target::contents::Match;
-use crate::commands::target::{Rules, Target, Words};
+use crate::commands::target::{Rules, Target, Wording};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Conflicts, Job, Lane, Member, Receipt, TenantTally};
@@ -35,12 +35,12 @@ pub(in crate::commands) struct ConflictBatch {
     pages: Vec<Page>,
     /// The objects to write; with a resolver, `None` until the conflicts are known.
     batch: Option<<CollectionSink as Sink>::Batch>,
-    found: Found,
+    found: BatchConflicts,
 }
 
 /// What a batch found in the target.
 #[derive(Default)]
-struct Found {
+struct BatchConflicts {
     conflicts: Conflicts,
     /// Objects that are not written.
     unsent: HashSet<Key>,
@@ -83,8 +83,8 @@ enum Decision {
 }
 
 impl Resolver {
-    async fn resolve(&self, pages: &[Page], is_repeated: bool) -> Result<Found> {
-        let mut found = Found::default();
+    async fn resolve(&self, pages: &[Page], is_repeated: bool) -> Result<BatchConflicts> {
+        let mut found = BatchConflicts::default();
         for pair in self.existing.pairs(pages).await? {
             let decision = self.decide(&pair, is_repeated)?;
             found.add(pair.key, decision);
@@ -123,7 +123,7 @@ impl Resolver {
     }
 }
 
-impl Found {
+impl BatchConflicts {
     fn add(&mut self, key: Key, decision: Decision) {
         match decision {
             Decision::Leave | Decision::Adopt => self.conflicts.equal += 1,
@@ -146,7 +146,7 @@ impl Found {
 /// The error for an existing object that differs, with `--on-conflict fail`.
 pub(in crate::commands) fn refuse_conflict(
     name: &CollectionName,
-    words: Words,
+    words: Wording,
     key: &Key,
 ) -> Error {
     Error::new(
@@ -162,7 +162,7 @@ pub(in crate::commands) fn refuse_conflict(
 /// The same error for the number of such objects.
 pub(in crate::commands) fn refuse_conflicts(
     name: &CollectionName,
-    words: Words,
+    words: Wording,
     count: u64,
 ) -> Error {
     Error::new(
@@ -245,7 +245,7 @@ impl Sink for ConflictSink {
             lane: lane.clone(),
             pages: Vec::new(),
             batch: self.resolver.is_none().then(|| self.sink.begin(lane)),
-            found: Found::default(),
+            found: BatchConflicts::default(),
         }
     }
 

@@ -17,7 +17,7 @@ pub(in crate::commands) struct Created {
 }
 
 /// The current collection with the name of the one that a job created.
-pub(in crate::commands) enum Found {
+pub(in crate::commands) enum Ownership {
     Missing,
     /// It is proven to be the job's collection, or the user vouches for it.
     Ours(Definition),
@@ -61,18 +61,18 @@ impl Created {
         &self.name
     }
 
-    pub async fn find(&self, session: &Session, client: &Client) -> Result<Found> {
+    pub async fn find(&self, session: &Session, client: &Client) -> Result<Ownership> {
         let policy = session.context().policy;
         let look = || client.collection(&self.name);
         let Collection::Found(found) = policy.run("find the collection", look).await? else {
-            return Ok(Found::Missing);
+            return Ok(Ownership::Missing);
         };
         match ask(&policy, client, &self.name, &self.marks).await? {
-            Same::Yes(_) => return Ok(Found::Ours(found)),
-            Same::No(why) => return Ok(Found::NotIdentified(why)),
+            Same::Yes(_) => return Ok(Ownership::Ours(found)),
+            Same::No(why) => return Ok(Ownership::NotIdentified(why)),
             // The job wrote objects that could be checked; if they are missing, this is probably another collection.
             Same::Unknown(doubt @ (Doubt::NotFound(..) | Doubt::Inactive(_))) => {
-                return Ok(Found::NotIdentified(doubt.to_string()));
+                return Ok(Ownership::NotIdentified(doubt.to_string()));
             }
             Same::Unknown(_) => {}
         };
@@ -87,12 +87,12 @@ impl Created {
                 && client.count_in(&self.name, &tenants).await? == 0)
         };
         match policy.run("count objects", is_empty).await? {
-            true if session.is_moved => Ok(Found::Ours(found)),
-            true if !self.marks.know_anything() => Ok(Found::Bare),
-            true => Ok(Found::NotIdentified(
+            true if session.is_moved => Ok(Ownership::Ours(found)),
+            true if !self.marks.know_anything() => Ok(Ownership::Bare),
+            true => Ok(Ownership::NotIdentified(
                 "the job has not written to it yet".into(),
             )),
-            false => Ok(Found::NotIdentified(
+            false => Ok(Ownership::NotIdentified(
                 "it may hold objects that do not belong to the job".into(),
             )),
         }
@@ -170,13 +170,13 @@ async fn remove_created(
     let mut found = Vec::new();
     for created in all {
         match created.find(session, client).await? {
-            Found::Missing => {}
-            Found::Ours(_) => found.push(created),
-            Found::Bare => {
+            Ownership::Missing => {}
+            Ownership::Ours(_) => found.push(created),
+            Ownership::Bare => {
                 let why = "the server never confirmed its creation";
                 return Err(created.not_identified(state, why));
             }
-            Found::NotIdentified(why) => return Err(created.not_identified(state, &why)),
+            Ownership::NotIdentified(why) => return Err(created.not_identified(state, &why)),
         }
     }
     for created in found {
@@ -196,10 +196,10 @@ pub(in crate::commands) async fn remove_all(
     let (mut found, mut bare) = (Vec::new(), 0);
     for created in &all {
         match created.find(session, client).await? {
-            Found::Missing => {}
-            Found::Ours(_) => found.push(created),
-            Found::Bare => bare += 1,
-            Found::NotIdentified(why) => return Err(created.not_identified(state, &why)),
+            Ownership::Missing => {}
+            Ownership::Ours(_) => found.push(created),
+            Ownership::Bare => bare += 1,
+            Ownership::NotIdentified(why) => return Err(created.not_identified(state, &why)),
         }
     }
     for created in found {
@@ -219,9 +219,9 @@ pub(in crate::commands) async fn restart_question(
     then: &str,
 ) -> Result<Option<(Plan, CollectionName)>> {
     let definition = match created.find(session, client).await? {
-        Found::Missing | Found::Bare => return Ok(None),
-        Found::NotIdentified(why) => return Err(created.not_identified(state, &why)),
-        Found::Ours(definition) => definition,
+        Ownership::Missing | Ownership::Bare => return Ok(None),
+        Ownership::NotIdentified(why) => return Err(created.not_identified(state, &why)),
+        Ownership::Ours(definition) => definition,
     };
     let name = created.name();
     let mut plan = Plan::new(format!(

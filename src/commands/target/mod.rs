@@ -54,7 +54,7 @@ pub(super) use tenants::{Aliases, has_aliases};
 
 /// How messages name the end that the data comes from.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Words {
+pub(super) struct Wording {
     /// The other end.
     pub origin: &'static str,
     /// The job as a verb.
@@ -65,14 +65,14 @@ pub(super) struct Words {
     pub new: &'static str,
 }
 
-impl Words {
-    pub const RESTORE: Words = Words {
+impl Wording {
+    pub const RESTORE: Wording = Wording {
         origin: "the archive",
         verb: "restore",
         or_new: "--name <NEW> to restore into a new collection",
         new: "pass --name <NEW> to restore into a new collection",
     };
-    pub const COPY: Words = Words {
+    pub const COPY: Wording = Wording {
         origin: "the source",
         verb: "copy",
         or_new: "name another target to copy into a new collection",
@@ -88,7 +88,7 @@ impl Words {
 /// What to accept if the collection exists, or if the server creates it with differences.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules {
-    pub words: Words,
+    pub words: Wording,
     /// Write to an existing collection.
     pub merge: bool,
     /// What happens to existing objects that differ.

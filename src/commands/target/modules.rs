@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::commands::session::Session;
-use crate::commands::target::Words;
+use crate::commands::target::Wording;
 use crate::error::{Error, Kind, Result};
 use crate::model::Definition;
 use crate::weaviate::Client;
@@ -13,7 +13,7 @@ pub(in crate::commands) async fn check_modules(
     session: &Session,
     client: &Client,
     definition: &Definition,
-    words: Words,
+    words: Wording,
 ) -> Result<()> {
     let named = definition.vectorizers()?;
     if named.is_empty() {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::commands::session::Session;
-use crate::commands::target::{Rules, Target, Words};
+use crate::commands::target::{Rules, Target, Wording};
 use crate::error::{Error, Kind, Result};
 use crate::job::ConflictPolicy;
 use crate::journal::Note;
@@ -202,7 +202,7 @@ fn listed(differences: &[SettingDifference]) -> String {
 
 /// Objects with a tenant need a collection with tenants, and objects without one need a collection without.
 fn check_tenancy(
-    words: Words,
+    words: Wording,
     name: &CollectionName,
     (wanted, found): (&Definition, &Definition),
 ) -> Result<()> {

@@ -4,7 +4,7 @@ use crate::commands::driver::{Earlier, Fate};
 use crate::commands::obligations;
 use crate::commands::question::{Question, Risk};
 use crate::commands::session::Session;
-use crate::commands::target::Words;
+use crate::commands::target::Wording;
 use crate::commands::target::created::{Created, remove_all, restart_question};
 use crate::commands::target::existing::Existing;
 use crate::error::Result;
@@ -17,7 +17,7 @@ pub(in crate::commands) async fn restart_questions(
     client: &Client,
     version: &str,
     earlier: &Earlier,
-    words: Words,
+    words: Wording,
 ) -> Result<Vec<Question>> {
     let (folder, state) = earlier.job();
     let then = format!("{} it from the beginning", words.verb);

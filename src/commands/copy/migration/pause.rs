@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::commands::copy::looked::Looked;
+use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::request::{CATCH_UP, COPIES_ALIASES, first};
 use crate::commands::key_merge::KeyStream;
 use crate::commands::reconcile::InOrder;
@@ -80,7 +80,7 @@ async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> 
 /// Refuses to continue a move if others have written to a target since its last run, unless the user passes `--moved`.
 pub(in crate::commands::copy) async fn check_targets_unused(
     session: &Session,
-    group: &[Looked],
+    group: &[CollectionPlan],
     state: &State,
 ) -> Result<()> {
     // After the switch of an alias, the job expects such writes and keeps them.
@@ -91,10 +91,10 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     else {
         return Ok(());
     };
-    for looked in group {
-        if let Some(alias) = alias_of_others(session, looked, state).await? {
+    for planned in group {
+        if let Some(alias) = alias_of_others(session, planned, state).await? {
             let what = format!("applications may have written through alias `{alias}`");
-            return Err(in_use(looked, state, &what));
+            return Err(in_use(planned, state, &what));
         }
     }
     let since = last.saturating_add(MARGIN);
@@ -102,11 +102,11 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     if now.is_some_and(|now| now < since) {
         return Ok(());
     }
-    for looked in group {
-        let count = count_written(session, looked, since).await?;
+    for planned in group {
+        let count = count_written(session, planned, since).await?;
         if count > 0 {
             let what = format!("others have written {}", counted(count, "object"));
-            return Err(in_use(looked, state, &what));
+            return Err(in_use(planned, state, &what));
         }
     }
     Ok(())
@@ -115,10 +115,10 @@ pub(in crate::commands::copy) async fn check_targets_unused(
 /// An alias of the target, unless the job may have copied it from the source.
 async fn alias_of_others(
     session: &Session,
-    looked: &Looked,
+    planned: &CollectionPlan,
     state: &State,
 ) -> Result<Option<String>> {
-    let (policy, ends, request) = (session.context().policy, &looked.ends, &looked.request);
+    let (policy, ends, request) = (session.context().policy, &planned.ends, &planned.request);
     let list = || list_aliases(&ends.target, &request.name);
     let (of_target, _) = policy.run("list aliases", list).await?;
     if !COPIES_ALIASES.is_in(state) {
@@ -130,12 +130,12 @@ async fn alias_of_others(
 }
 
 /// The number of objects in active tenants of the target that were created or changed after this time.
-async fn count_written(session: &Session, looked: &Looked, since: i64) -> Result<u64> {
-    let Collection::Found(found) = &looked.there else {
+async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) -> Result<u64> {
+    let Collection::Found(found) = &planned.there else {
         return Ok(0);
     };
     let policy = session.context().policy;
-    let source = looked.target_keys(session, found).await?;
+    let source = planned.target_keys(session, found).await?;
     let (mut keys, mut count) = (InOrder::of(&policy, &source, vec![Bounds::ALL_KEYS]), 0);
     while let Some((_, times)) = keys.next().await? {
         count += u64::from(times.updated > since);
@@ -143,8 +143,8 @@ async fn count_written(session: &Session, looked: &Looked, since: i64) -> Result
     Ok(count)
 }
 
-fn in_use(looked: &Looked, state: &State, what: &str) -> Error {
-    let (name, job) = (&looked.request.name, &state.job);
+fn in_use(planned: &CollectionPlan, state: &State, what: &str) -> Error {
+    let (name, job) = (&planned.request.name, &state.job);
     let message =
         format!("{what} to `{name}` since job {job} was interrupted, and the job may undo that");
     Error::new(Kind::Mismatch, message)

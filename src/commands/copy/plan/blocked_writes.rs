@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::commands::assurance::check_provable;
-use crate::commands::copy::looked::Looked;
+use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
 use crate::error::Result;
@@ -17,29 +17,29 @@ const PER_SHARD: Duration = Duration::from_millis(2);
 /// source whose last pass could not be proven.
 pub(in crate::commands::copy) async fn estimate(
     session: &Session,
-    group: &mut [Looked],
+    group: &mut [CollectionPlan],
 ) -> Result<()> {
     if group.iter().all(|it| it.request.block_writes.is_none()) {
         return Ok(());
     }
     let mut time = Duration::ZERO;
-    for looked in &*group {
-        let (source, name) = (&looked.ends.source, &looked.request.collection);
+    for planned in &*group {
+        let (source, name) = (&planned.ends.source, &planned.request.collection);
         check_provable(session, source, name, "--block-writes").await?;
-        time = time.saturating_add(time_of_pass(session, looked).await?);
+        time = time.saturating_add(time_of_pass(session, planned).await?);
     }
     group.iter_mut().for_each(|it| it.blocked_for = Some(time));
     Ok(())
 }
 
 /// The time of the last pass, which lists the ids of both ends.
-async fn time_of_pass(session: &Session, looked: &Looked) -> Result<Duration> {
-    let (ends, seen) = (&looked.ends, &looked.seen);
+async fn time_of_pass(session: &Session, planned: &CollectionPlan) -> Result<Duration> {
+    let (ends, seen) = (&planned.ends, &planned.seen);
     let shards = u32::try_from(seen.counts.len()).unwrap_or(u32::MAX);
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
     let plan = ReadPlan::choose(&ends.source, &ends.found.definition, Wanted::Keys)?;
-    let (client, name) = (ends.source.clone(), looked.request.collection.clone());
+    let (client, name) = (ends.source.clone(), planned.request.collection.clone());
     let source = CollectionSource::new(client, name, tenant.into_iter().collect(), plan);
     let policy = session.context().policy;
     let measure = || time_to_read(&source, seen.count);
@@ -48,9 +48,9 @@ async fn time_of_pass(session: &Session, looked: &Looked) -> Result<Duration> {
 }
 
 /// Adds the estimate to the plan.
-pub(super) fn describe(plan: &mut Plan, looked: &Looked) {
-    let request = &looked.request;
-    if let (Some(block), Some(time)) = (&request.block_writes, looked.blocked_for) {
+pub(super) fn describe(plan: &mut Plan, planned: &CollectionPlan) {
+    let request = &planned.request;
+    if let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) {
         let limit = humantime::format_duration(block.at_most);
         describe_block(
             plan,
@@ -67,9 +67,9 @@ pub(super) fn describe(plan: &mut Plan, looked: &Looked) {
 }
 
 /// Refuses an estimate above the limit.
-pub(in crate::commands::copy) fn check_estimate(looked: &Looked) -> Result<()> {
-    let request = &looked.request;
-    let (Some(block), Some(time)) = (&request.block_writes, looked.blocked_for) else {
+pub(in crate::commands::copy) fn check_estimate(planned: &CollectionPlan) -> Result<()> {
+    let request = &planned.request;
+    let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) else {
         return Ok(());
     };
     check_block(&request.collection, time, block.at_most).map_err(|error| {

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use crate::commands::copy::changes::{Changes, Comparison};
-use crate::commands::copy::looked::Looked;
+use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::blocked_writes::check_estimate;
 use crate::commands::copy::plan::plan_with;
 use crate::commands::copy::plan::questions::check_cost;
@@ -22,19 +22,19 @@ use crate::weaviate::{Collection, CollectionSink, CollectionSource};
 /// an unfinished job.
 pub(in crate::commands::copy) async fn dry_run(
     session: &Session,
-    looked: &Looked,
-    group: &[Looked],
+    planned: &CollectionPlan,
+    group: &[CollectionPlan],
     has_earlier: bool,
 ) -> Result<()> {
-    let request = &looked.request;
-    let selected = count_selected(session, looked).await?;
-    let decided = decide(session, looked, group, has_earlier, selected).await;
+    let request = &planned.request;
+    let selected = count_selected(session, planned).await?;
+    let decided = decide(session, planned, group, has_earlier, selected).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.clone(),
-        _ => request.rules().conflicts(&looked.there).to_owned(),
+        _ => request.rules().conflicts(&planned.there).to_owned(),
     };
-    let mut plan = plan_with(looked, &conflicts, selected);
-    let (ends, seen) = (&looked.ends, &looked.seen);
+    let mut plan = plan_with(planned, &conflicts, selected);
+    let (ends, seen) = (&planned.ends, &planned.seen);
     let fate = if request.name == request.collection {
         "created for the copy"
     } else {
@@ -45,7 +45,7 @@ pub(in crate::commands::copy) async fn dry_run(
     let some = active.take(SAMPLED_TENANTS).cloned().collect();
     let (client, name) = (ends.source.clone(), request.collection.clone());
     let source = CollectionSource::new(client, name, some, seen.plan)
-        .only(looked.selection.of_each_object());
+        .only(planned.selection.of_each_object());
     // Each page is read, written, and its ids are compared.
     let cost = Cost {
         per_page: 3,
@@ -61,32 +61,32 @@ pub(in crate::commands::copy) async fn dry_run(
 /// Refuses what the real run would refuse before its first write. For a merge, returns the conflicts by kind.
 async fn decide(
     session: &Session,
-    looked: &Looked,
-    group: &[Looked],
+    planned: &CollectionPlan,
+    group: &[CollectionPlan],
     has_earlier: bool,
     selected: Option<u64>,
 ) -> Result<Option<String>> {
-    let request = &looked.request;
-    check_estimate(looked)?;
-    looked.check(session, group).await?;
+    let request = &planned.request;
+    check_estimate(planned)?;
+    planned.check(session, group).await?;
     if has_earlier {
         return Ok(Some(
             "not counted: an unfinished job writes to this collection".to_owned(),
         ));
     }
-    looked.check_not_in_use()?;
-    check_cost(looked)?;
-    looked.existing(session).check(None).await?;
-    let Collection::Found(found) = &looked.there else {
+    planned.check_not_in_use()?;
+    check_cost(planned)?;
+    planned.existing(session).check(None).await?;
+    let Collection::Found(found) = &planned.there else {
         return Ok(None);
     };
     let (rules, name) = (request.rules(), &request.name);
-    let changes = count_conflicts(session, looked, found).await?;
+    let changes = count_conflicts(session, planned, found).await?;
     if changes.changed > 0 && request.on_conflict == ConflictPolicy::Fail {
         return Err(refuse_conflicts(name, rules.words, changes.changed));
     }
     let new = changes.added + changes.lost;
-    let all = selected.unwrap_or(looked.seen.count);
+    let all = selected.unwrap_or(planned.seen.count);
     let counts = ConflictCounts {
         different: changes.changed,
         equal: all.saturating_sub(changes.changed + new),
@@ -96,23 +96,23 @@ async fn decide(
 }
 
 /// The number of objects that match the selection, in active tenants; `None` if everything is selected.
-async fn count_selected(session: &Session, looked: &Looked) -> Result<Option<u64>> {
-    let request = &looked.request;
-    let (client, name) = (&looked.ends.source, &request.collection);
-    let count = looked
+async fn count_selected(session: &Session, planned: &CollectionPlan) -> Result<Option<u64>> {
+    let request = &planned.request;
+    let (client, name) = (&planned.ends.source, &request.collection);
+    let count = planned
         .seen
-        .count_selected(session, (client, name), &looked.selection);
+        .count_selected(session, (client, name), &planned.selection);
     count.await
 }
 
 /// Compares every object of the active tenants.
 async fn count_conflicts(
     session: &Session,
-    looked: &Looked,
+    planned: &CollectionPlan,
     found: &Definition,
 ) -> Result<Changes> {
-    let request = &looked.request;
-    let (ends, seen) = (&looked.ends, &looked.seen);
+    let request = &planned.request;
+    let (ends, seen) = (&planned.ends, &planned.seen);
     let there = match found.has_tenants()? {
         true => active(&ends.target.tenants(&request.name).await?),
         false => vec![Tenant::NONE],
@@ -129,7 +129,7 @@ async fn count_conflicts(
         request,
         (&ends.source, source),
         (&ends.target, found),
-        (&active, looked.renames.clone()),
+        (&active, planned.renames.clone()),
     )?;
     session.stop.cuts_short(comparison.count()).await
 }

@@ -5,8 +5,8 @@ pub(super) mod blocked_writes;
 pub(super) mod dry_run;
 pub(super) mod questions;
 
+use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry::restart_of_lifetimes;
-use crate::commands::copy::looked::Looked;
 use crate::commands::lookup;
 use crate::commands::source::Inactive;
 use crate::commands::target::describe_existence;
@@ -14,22 +14,22 @@ use crate::count::grouped;
 use crate::event::Plan;
 
 /// The plan for dry runs and questions.
-pub(in crate::commands::copy) fn plan(looked: &Looked) -> Plan {
+pub(in crate::commands::copy) fn plan(planned: &CollectionPlan) -> Plan {
     plan_with(
-        looked,
-        looked.request.rules().conflicts(&looked.there),
+        planned,
+        planned.request.rules().conflicts(&planned.there),
         None,
     )
 }
 
 /// `selected` is the number of objects that match the selection, if they were counted.
 pub(in crate::commands::copy) fn plan_with(
-    looked: &Looked,
+    planned: &CollectionPlan,
     conflicts: &str,
     selected: Option<u64>,
 ) -> Plan {
-    let request = &looked.request;
-    let (ends, seen) = (&looked.ends, &looked.seen);
+    let request = &planned.request;
+    let (ends, seen) = (&planned.ends, &planned.seen);
     let mut plan = Plan::new(format!(
         "copy collection `{}` to `{}`",
         request.collection, request.name
@@ -42,19 +42,22 @@ pub(in crate::commands::copy) fn plan_with(
     );
     plan.field("source", source)
         .server(ends.target.address(), &ends.version);
-    describe_existence(&mut plan, &looked.there);
+    describe_existence(&mut plan, &planned.there);
     request.subset.describe(&mut plan, seen.count, selected);
-    request
-        .rules()
-        .describe_definition(&mut plan, &looked.wanted, &looked.fitted, &looked.there);
-    describe_tenants(&mut plan, looked);
+    request.rules().describe_definition(
+        &mut plan,
+        &planned.wanted,
+        &planned.fitted,
+        &planned.there,
+    );
+    describe_tenants(&mut plan, planned);
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
     }
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
-    if let Ok(Some(words)) = restart_of_lifetimes(&looked.fitted.definition) {
+    if let Ok(Some(words)) = restart_of_lifetimes(&planned.fitted.definition) {
         plan.field(
             "time to live",
             format!("expired objects are left out; {words}"),
@@ -67,17 +70,17 @@ pub(in crate::commands::copy) fn plan_with(
             format!("`{alias}` will point to `{}` after the copy", request.name),
         );
     }
-    if let Some(now) = &looked.aliased {
+    if let Some(now) = &planned.aliased {
         plan.field("alias leads now to", now);
     }
-    blocked_writes::describe(&mut plan, looked);
+    blocked_writes::describe(&mut plan, planned);
     plan.field("protocol", lookup::protocol(&ends.target));
     plan
 }
 
-fn describe_tenants(plan: &mut Plan, looked: &Looked) {
-    let request = &looked.request;
-    let seen = &looked.seen;
+fn describe_tenants(plan: &mut Plan, planned: &CollectionPlan) {
+    let request = &planned.request;
+    let seen = &planned.seen;
     if seen.tenants.is_empty() {
         plan.typed("tenants", "none", 0);
         return;

@@ -1,6 +1,6 @@
 //! What the user must confirm before a copy: each question comes with its plan.
 
-use crate::commands::copy::looked::Looked;
+use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::plan;
 use crate::commands::driver::Earlier;
 use crate::commands::question::{Question, Risk};
@@ -14,67 +14,67 @@ use crate::weaviate::{Collection, reports_refused_batches};
 /// or if the user has already confirmed the unfinished job.
 pub(in crate::commands::copy) async fn questions(
     session: &Session,
-    group: &[Looked],
+    group: &[CollectionPlan],
     earlier: Option<&Earlier>,
 ) -> Result<Vec<Question>> {
     let mut is_confirmed = earlier.is_some_and(Earlier::continues);
-    for looked in group.iter().filter(|looked| looked.request.merge) {
-        is_confirmed = is_confirmed && looked.existing(session).is_confirmed(earlier).await?;
+    for planned in group.iter().filter(|planned| planned.request.merge) {
+        is_confirmed = is_confirmed && planned.existing(session).is_confirmed(earlier).await?;
     }
     let mut questions = Vec::new();
-    for looked in group.iter().filter(|_| !is_confirmed) {
-        questions.extend(about_collection(session, looked).await?);
+    for planned in group.iter().filter(|_| !is_confirmed) {
+        questions.extend(about_collection(session, planned).await?);
     }
     Ok(questions)
 }
 
-async fn about_collection(session: &Session, looked: &Looked) -> Result<Vec<Question>> {
-    let (request, mut questions) = (&looked.request, Vec::new());
+async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result<Vec<Question>> {
+    let (request, mut questions) = (&planned.request, Vec::new());
     if request.merge {
-        looked.check_not_in_use()?;
+        planned.check_not_in_use()?;
     }
-    if let Some(third) = looked.aliased.as_ref().filter(|it| request.is_third(it)) {
-        let mut plan = plan(looked);
+    if let Some(third) = planned.aliased.as_ref().filter(|it| request.is_third(it)) {
+        let mut plan = plan(planned);
         plan.field(
             "applications that use the alias",
             format!("will no longer see the objects of `{third}`"),
         );
         questions.push(Risk::DataLoss(third.clone()).of(plan));
     }
-    if let Some(cost) = cost(looked)? {
-        let mut plan = plan(looked);
+    if let Some(cost) = cost(planned)? {
+        let mut plan = plan(planned);
         plan.field("vectors to be computed", &cost);
         questions.push(Risk::Cost(cost).of(plan));
     }
-    let version = &looked.ends.found.version;
+    let version = &planned.ends.found.version;
     if request.block_writes.is_some() && !reports_refused_batches(version) {
-        let mut plan = plan(looked);
+        let mut plan = plan(planned);
         plan.field("applications that write in batches", format!(
             "while writes are refused, Weaviate {version} reports only the first object of a batch; the others are lost without an error"
         ));
         questions.push(Risk::DataLoss(request.collection.clone()).of(plan));
     }
-    if request.merge && looked.existing(session).has_data().await? {
-        questions.push(Risk::DataLoss(request.name.clone()).of(plan(looked)));
+    if request.merge && planned.existing(session).has_data().await? {
+        questions.push(Risk::DataLoss(request.name.clone()).of(plan(planned)));
     }
     Ok(questions)
 }
 
 /// The vectors that the target's server would compute because they are left out.
-fn cost(looked: &Looked) -> Result<Option<String>> {
-    let request = &looked.request;
+fn cost(planned: &CollectionPlan) -> Result<Option<String>> {
+    let request = &planned.request;
     // The server uses the modules of the target collection, whatever the source says.
-    let written = match &looked.there {
+    let written = match &planned.there {
         Collection::Found(there) if request.merge => there,
-        _ => &looked.fitted.definition,
+        _ => &planned.fitted.definition,
     };
     let modules = written.vectorizers()?;
     if !request.skip_vectors || request.revectorize || modules.is_empty() {
         return Ok(None);
     }
-    let objects = match looked.seen.to_activate.is_empty() {
-        true => counted(looked.seen.count, "object"),
-        false => format!("at least {}", counted(looked.seen.count, "object")),
+    let objects = match planned.seen.to_activate.is_empty() {
+        true => counted(planned.seen.count, "object"),
+        false => format!("at least {}", counted(planned.seen.count, "object")),
     };
     let each = modules
         .iter()
@@ -83,8 +83,8 @@ fn cost(looked: &Looked) -> Result<Option<String>> {
 }
 
 /// Refuses a copy without vectors into a collection with a vectorizer, unless the user has confirmed the cost.
-pub(in crate::commands::copy) fn check_cost(looked: &Looked) -> Result<()> {
-    let Some(cost) = cost(looked)? else {
+pub(in crate::commands::copy) fn check_cost(planned: &CollectionPlan) -> Result<()> {
+    let Some(cost) = cost(planned)? else {
         return Ok(());
     };
     Err(Error::new(Kind::Declined, format!("not confirmed: {cost}"))

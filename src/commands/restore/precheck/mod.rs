@@ -39,7 +39,7 @@ pub(super) struct Precheck<'a> {
 
 /// The part of the archive that is restored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Taken {
+pub(super) struct SelectedPart {
     pub selection: Selection,
     /// What is not restored, one sentence each.
     pub left_out: Vec<String>,

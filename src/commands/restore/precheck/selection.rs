@@ -11,7 +11,7 @@ use crate::commands::restore::precheck::dimensions;
 use crate::commands::restore::precheck::dimensions::{Known, There};
 use crate::commands::restore::precheck::duplicates::Repeated;
 use crate::commands::restore::precheck::misfits::{check_fit, vector_words};
-use crate::commands::restore::precheck::{Precheck, Taken};
+use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::check_found;
 use crate::commands::target::lost_blobs;
 use crate::count::some_of;
@@ -25,7 +25,7 @@ const FEW_MISFITS: u64 = 10;
 
 impl Precheck<'_> {
     /// Selects what is restored and lists what is left out. Refuses objects that the collection would change or lose.
-    pub(in crate::commands::restore) async fn inspect(&self) -> Result<Taken> {
+    pub(in crate::commands::restore) async fn inspect(&self) -> Result<SelectedPart> {
         let mut selection = selection(self.request, self.archive, self.definition)?;
         let retry = self.request.retry.as_ref();
         let mut left_out = match retry {
@@ -66,7 +66,7 @@ impl Precheck<'_> {
         if retry.is_none() {
             left_out.extend(self.lost_anyway(expected)?);
         }
-        Ok(Taken {
+        Ok(SelectedPart {
             selection,
             left_out,
             expected,

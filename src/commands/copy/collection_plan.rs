@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::plan::alias;
-use crate::commands::lookup::Found;
+use crate::commands::lookup::LiveCollection;
 use crate::commands::obligations::definition::active;
 use crate::commands::permissions::{self, Step};
 use crate::commands::server::Server;
 use crate::commands::session::Session;
-use crate::commands::source::Seen;
+use crate::commands::source::SourceState;
 use crate::commands::target::{
-    BadReference, Existing, Wanted, Words, bad_reference, check_lacks, check_modules, has_aliases,
-    to_server, warn_of_erased,
+    BadReference, Existing, Wanted, Wording, bad_reference, check_lacks, check_modules,
+    has_aliases, to_server, warn_of_erased,
 };
 use crate::commands::{identity, lookup};
 use crate::error::{Error, Kind, Result};
@@ -29,7 +29,7 @@ use crate::weaviate::{
 #[derive(Clone)]
 pub(super) struct Ends {
     pub source: Arc<Client>,
-    pub found: Found,
+    pub found: LiveCollection,
     pub target: Arc<Client>,
     /// The version of the target's server.
     pub version: String,
@@ -79,7 +79,7 @@ impl Ends {
 
 /// What an unfinished job knows about its ends.
 #[derive(Default)]
-pub(super) struct Known {
+pub(super) struct RecordedEnds {
     /// Tenants of the source that the job has activated and that are treated as inactive.
     pub activated: BTreeSet<String>,
     /// The definition that the job creates, if it continues.
@@ -87,10 +87,10 @@ pub(super) struct Known {
 }
 
 /// What is known about both ends before anything is written.
-pub(in crate::commands) struct Looked {
+pub(in crate::commands) struct CollectionPlan {
     pub request: CopyOptions,
     pub(super) ends: Ends,
-    pub seen: Seen,
+    pub seen: SourceState,
     /// The selected part of the source.
     pub selection: Selection,
     /// Maps the names of all sources of the group to those of their targets.
@@ -107,13 +107,13 @@ pub(in crate::commands) struct Looked {
     pub blocked_for: Option<Duration>,
 }
 
-impl Looked {
+impl CollectionPlan {
     /// Inspects both ends of each collection. `known` is empty without an unfinished job.
     pub(super) async fn all(
         session: &Session,
         requests: &[CopyOptions],
         ends: Vec<Ends>,
-        known: Vec<Known>,
+        known: Vec<RecordedEnds>,
     ) -> Result<Vec<Self>> {
         let names = requests
             .iter()
@@ -122,7 +122,7 @@ impl Looked {
         let (mut known, mut group) = (known.into_iter(), Vec::new());
         for (request, ends) in requests.iter().zip(ends) {
             let known = known.next().unwrap_or_default();
-            group.push(Looked::look(session, request, ends, known, renames.clone()).await?);
+            group.push(CollectionPlan::look(session, request, ends, known, renames.clone()).await?);
         }
         Ok(group)
     }
@@ -131,13 +131,13 @@ impl Looked {
         session: &Session,
         request: &CopyOptions,
         ends: Ends,
-        earlier: Known,
+        earlier: RecordedEnds,
         renames: Renames,
     ) -> Result<Self> {
         let selection = request.subset.selection(&ends.found.definition)?;
         let activated = &earlier.activated;
         let reads = request.reads();
-        let seen = Seen::look(session, &ends.source, &ends.found, reads, activated).await?;
+        let seen = SourceState::look(session, &ends.source, &ends.found, reads, activated).await?;
         let wanted = match earlier.definition {
             // The source may have changed since the target was created.
             Some(definition) => Wanted {
@@ -148,7 +148,7 @@ impl Looked {
         };
         let policy = session.context().policy;
         let look = || ends.target.collection(&request.name);
-        Ok(Looked {
+        Ok(CollectionPlan {
             request: request.clone(),
             there: policy.run("find the collection", look).await?,
             blocked_for: None,
@@ -223,7 +223,7 @@ impl Looked {
 
     /// Refuses a target that is a source under another address: the copy would overwrite new writes with what it has
     /// read before.
-    async fn check_is_no_source(&self, session: &Session, group: &[Looked]) -> Result<()> {
+    async fn check_is_no_source(&self, session: &Session, group: &[CollectionPlan]) -> Result<()> {
         let (name, Ends { source, target, .. }) = (&self.request.name, &self.ends);
         let Some(namesake) = group.iter().find(|it| it.request.collection == *name) else {
             return Ok(());
@@ -244,9 +244,9 @@ impl Looked {
     }
 
     /// References stay within their tenant, so the server refuses them if the other collection lacks it.
-    fn check_skipped_tenants(&self, group: &[Looked]) -> Result<()> {
+    fn check_skipped_tenants(&self, group: &[CollectionPlan]) -> Result<()> {
         let references = self.fitted.definition.references()?;
-        let is_referenced = |other: &&Looked| {
+        let is_referenced = |other: &&CollectionPlan| {
             references
                 .iter()
                 .any(|it| it.targets().contains(&other.request.name))
@@ -289,7 +289,7 @@ impl Looked {
     }
 
     /// Refuses if the target's server or the keys do not allow this copy.
-    pub async fn check(&self, session: &Session, group: &[Looked]) -> Result<()> {
+    pub async fn check(&self, session: &Session, group: &[CollectionPlan]) -> Result<()> {
         let request = &self.request;
         let (target, definition) = (&self.ends.target, &self.fitted.definition);
         let server = (&**target, self.ends.version.as_str());
@@ -300,7 +300,7 @@ impl Looked {
         identity::warn_of_unfinished_writers(session, &self.ends.source, &request.collection)
             .await?;
         if !matches!(self.there, Collection::Found(_)) {
-            check_modules(session, target, definition, Words::COPY).await?;
+            check_modules(session, target, definition, Wording::COPY).await?;
         }
         if definition.has_tenants()? && self.seen.chosen.contains(&Tenant::NONE) {
             let (source, name) = (&request.collection, &request.name);
