@@ -48,11 +48,17 @@ fn assert_refused(memory: &Memory, name: &str, what: impl FnOnce() -> String) {
     }
 }
 
+/// The places to damage: all with `ELYSIACTL_TEST_WHOLE`, otherwise those near both ends and every seventh between them.
+fn places(length: usize) -> impl Iterator<Item = usize> {
+    let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
+    (0..length).filter(move |at| is_whole || at % 7 == 0 || *at < 256 || length - at <= 256)
+}
+
 fn flip_every_byte(files: &Files, name: &str) {
     let memory = Memory::of(files.clone());
     check(&memory, name).unwrap();
     for (key, bytes) in files {
-        for at in 0..bytes.len() {
+        for at in places(bytes.len()) {
             let flip = |mask: u8| memory.0.lock().unwrap().get_mut(key).unwrap()[at] ^= mask;
             let mask = 1 << (at % 8);
             flip(mask);
@@ -68,7 +74,7 @@ fn flip_every_byte(files: &Files, name: &str) {
 fn cut_everywhere(files: &Files, name: &str) {
     let memory = Memory::of(files.clone());
     for (key, bytes) in files {
-        for length in 0..bytes.len() {
+        for length in places(bytes.len()) {
             memory.put(key, &bytes[..length]).unwrap();
             assert_refused(&memory, name, || {
                 format!("{key} cut to {length} of {}", bytes.len())
