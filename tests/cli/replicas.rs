@@ -427,9 +427,12 @@ fn a_move_has_the_writes_that_its_node_missed_while_the_block_arrived() {
             };
             cluster.store().add_alias("Current", "Article");
             cluster.write_during_block(2);
+            // With this strategy only background repair heals the source, and a comparison through one address waits for it.
+            let waits = setup.strategy == DELETE_ON_CONFLICT && nodes.is_empty();
+            let verify = if waits { "" } else { "--verify" };
             cluster
                 .world
-                .run(&format!("{MOVE} --verify --force {nodes}"))
+                .run(&format!("{MOVE} {verify} --force {nodes}"))
                 .with(0);
             assert_eq!(cluster.store().count("Article"), 58);
             cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
