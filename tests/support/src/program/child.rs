@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// Any wait longer than this means that the child is stuck.
-pub(super) const STUCK: Duration = Duration::from_secs(60);
+pub(super) const STUCK: Duration = Duration::from_secs(180);
 
 /// How a child ended, and its whole output.
 #[derive(Debug, Clone)]

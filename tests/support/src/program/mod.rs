@@ -2,7 +2,7 @@
 //! request.
 //!
 //! A child inherits no variable of the machine: it has its own home, state folder and server address. It is killed when
-//! its handle is dropped; a test fails if it waits for longer than a minute.
+//! its handle is dropped; a test fails if it waits for longer than three minutes.
 
 mod child;
 mod pty;
