@@ -566,11 +566,12 @@ impl<'a> Stage<'a> {
                 .flatten()
                 .flatten()
             {
+                // Without the time, and without the number of a second archive in the same second.
                 let name = entry
                     .file_name()
                     .into_string()
                     .unwrap()
-                    .replace(char::is_numeric, "");
+                    .replace(|it: char| it.is_numeric() || it == '_', "");
                 let mode = entry.metadata().unwrap().permissions().mode();
                 all.insert(format!("file {folder}/{name} {mode:o}"));
             }
