@@ -111,16 +111,14 @@ const BACKUP: &[Case] = &[
         ],
     ),
     ("Shop -o out", &["--tenant cold", "--activate-tenants"]),
-    ("Shop -o out", &["--schema-only"]),
+    // With a second collection, the moment of the kill in its job would be left to chance.
+    (
+        "Shop -o out",
+        &["--schema-only", "--parallel-collections 2"],
+    ),
     (
         "-o out",
-        &[
-            "--all",
-            "--exclude Book",
-            "--skip-inactive",
-            "--parallel-collections 2",
-            "--fail-fast",
-        ],
+        &["--all", "--exclude Book", "--skip-inactive", "--fail-fast"],
     ),
     ("Book -o out", &["--with-references"]),
 ];
