@@ -92,6 +92,14 @@ impl Key {
             id,
         }
     }
+
+    /// The same id in another tenant.
+    pub(crate) fn in_tenant(&self, tenant: &Tenant) -> Self {
+        Key {
+            tenant: tenant.clone(),
+            id: self.id,
+        }
+    }
 }
 
 impl fmt::Display for Key {

@@ -11,6 +11,7 @@ mod mask;
 mod portion;
 mod selection;
 mod suspicion;
+mod tenant;
 mod times;
 mod vector;
 
@@ -20,6 +21,7 @@ pub use mask::{Mask, Masked, PropertiesOf};
 pub use portion::{Portion, TimeOuts};
 pub use selection::{Selection, dimensions, is_tenant_name};
 pub use suspicion::Suspicion;
+pub(crate) use tenant::tenant_for_all;
 pub use vector::decode_vector;
 pub(crate) use vector::{check_length, count_numbers};
 

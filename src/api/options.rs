@@ -108,6 +108,7 @@ setters!(CopyOptions {
     catch_up: bool,
     switch_alias: Option<String>,
     block_writes: Option<BlockWrites>,
+    tenant_for_all: Option<String>,
 });
 
 setters!(ClearOptions {

@@ -15,7 +15,8 @@ use super::layout::{Found, Layout, Location, Units};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
 use crate::error::{Error, Kind, Result};
-use crate::model::Definition;
+use crate::model::{Definition, Tenant};
+use crate::pipe::tenant_for_all;
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 
@@ -41,6 +42,8 @@ pub(crate) struct Opened {
     bytes: u64,
     doubt: Option<String>,
     foreign: Option<Foreign>,
+    /// The tenant in which the objects of an archive without tenants appear.
+    pub(crate) tenant_for_all: Option<Tenant>,
 }
 
 impl Opened {
@@ -96,7 +99,17 @@ impl Archive {
     /// The same, with everything that the user says.
     pub(crate) fn open_with(path: &Path, policy: &Policy, told: &Told) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
-        Archive::find(storage, name, told)
+        let mut archive = Archive::find(storage, name, told)?;
+        // The reader of another program's file adds the tenant itself.
+        if let Some(name) = &told.reading.tenant_for_all
+            && let Some(opened) = Arc::get_mut(&mut archive.0)
+            && let Some(trailer) = &mut opened.trailer
+        {
+            let tenant = tenant_for_all(name, &opened.header.definition)?;
+            Arc::make_mut(trailer).move_into(&tenant);
+            opened.tenant_for_all = Some(tenant);
+        }
+        Ok(archive)
     }
 
     /// What becomes of each column of a file of another program, one line each.
@@ -172,6 +185,7 @@ impl Archive {
                 bytes: found.bytes,
                 doubt: found.doubt,
                 foreign: found.foreign,
+                tenant_for_all: None,
             })
         });
         opened

@@ -26,6 +26,8 @@ const ASSURANCE: Note<Assurance> = Note::named("replicas");
 
 /// How often the server repairs its replicas in the background, by default.
 const REPAIR_ROUND: Duration = Duration::from_secs(30);
+/// How long a replica may stay stale: a round leaves out the writes of the last 30 seconds, and takes some time itself.
+const REPAIR_TIME: Duration = Duration::from_secs(75);
 
 const LIST_EACH_NODE: &str = "pass the address of each node with --node-url";
 
@@ -215,7 +217,16 @@ impl<'a> ReplicaCheck<'a> {
     pub async fn end(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
         let (client, name) = (self.counts.client, self.counts.name);
         match self.counts.judge().await? {
-            Finding::Settled(assurance) => Ok(ControlFlow::Break(assurance)),
+            Finding::Settled(assurance) => {
+                // Reads have repaired what the replica listed. Only the server can give it the objects that it lacks.
+                let may_lack = assurance == Some(Assurance::Unproven)
+                    && client.evidence(name).was_stale_before
+                    && !client.is_blocked(name);
+                if may_lack && self.wait_until_age(REPAIR_TIME).await? {
+                    return client.reconnect().map(ControlFlow::Continue);
+                }
+                Ok(ControlFlow::Break(assurance))
+            }
             Finding::Stale(error) if client.is_blocked(name) => Err(while_blocked(&error)),
             Finding::Stale(error) => {
                 if !std::mem::replace(&mut self.has_warned, true) {
@@ -234,22 +245,26 @@ impl<'a> ReplicaCheck<'a> {
         if !client.checks_replicas(name) || client.lists_each_node() {
             return Ok(());
         }
-        let round = REPAIR_ROUND.min(self.counts.policy.patience.unwrap_or(Duration::MAX));
-        let left = round.saturating_sub(client.age());
-        if client
-            .replication(name)
-            .is_some_and(|it| it.repairs_in_background)
-            && !left.is_zero()
-        {
-            let doing = "wait for the server to repair its replicas";
-            self.session.reporter.event(&Event::Stage { doing });
-            let wait = async {
-                tokio::time::sleep(left).await;
-                Ok(())
-            };
-            self.session.stop.cuts_short(wait).await?;
-        }
+        self.wait_until_age(REPAIR_ROUND).await?;
         client.reconnect()
+    }
+
+    /// Waits until this run is so old, if the server repairs its replicas in the meantime. True if it has waited.
+    async fn wait_until_age(&self, age: Duration) -> Result<bool> {
+        let (client, name) = (self.counts.client, self.counts.name);
+        let age = age.min(self.counts.policy.patience.unwrap_or(Duration::MAX));
+        let left = age.saturating_sub(client.age());
+        let replication = client.replication(name);
+        if left.is_zero() || !replication.is_some_and(|it| it.repairs_in_background) {
+            return Ok(false);
+        }
+        let doing = "wait for the server to repair its replicas";
+        self.session.reporter.event(&Event::Stage { doing });
+        let wait = async {
+            tokio::time::sleep(left).await;
+            Ok(true)
+        };
+        self.session.stop.cuts_short(wait).await
     }
 }
 

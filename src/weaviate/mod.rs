@@ -38,6 +38,7 @@ pub use http::connection::{Connection, Transport};
 pub use http::secret::{usable_header_value, usable_key};
 pub use read::page::{ReadPlan, Wanted};
 pub use read::source::CollectionSource;
+pub(crate) use references::with_tenants;
 pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,
     without_references,

@@ -172,3 +172,30 @@ fn a_block_that_was_lost_for_a_while_after_a_restart_is_noticed() {
     }
     world.run(BACKUP).with(3);
 }
+
+/// The server refuses the write, but auto-schema adds its new property without an index.
+#[test]
+fn a_property_that_is_added_during_the_block_is_named_with_its_cure() {
+    let moved = "col copy Article Copy --block-writes";
+    for words in [BACKUP, moved] {
+        let world = World::with(120);
+        let plan = world.run(&format!("{words} --dry-run")).with(0);
+        let shown = format!("{}{}", plan.stdout, plan.stderr);
+        assert!(shown.contains("auto-schema"), "{plan:#?}");
+        let running = world.start_held(words, 1, SHARDS);
+        // The next listing belongs to the blocked read.
+        let stall = Rule::new(LISTING.0, LISTING.1, When::Nth(1..=1), Fault::Stall(None));
+        let stall = world.sandbox.faults().add(stall);
+        world.sandbox.faults().release();
+        world.wait_until_struck(stall);
+        assert_eq!(blocked(&world), 1);
+        let object = json!({"class": "Article", "properties": {"colour": "red"}});
+        support::post(world.sandbox.addr(), "/v1/objects", &object.to_string());
+        world.sandbox.faults().clear();
+        let ended = running.wait().with(3);
+        for part in ["property `colour`", "restart every node"] {
+            assert!(ended.stderr.contains(part), "{ended:#?}");
+        }
+        assert_eq!((world.store().count("Article"), blocked(&world)), (120, 0));
+    }
+}

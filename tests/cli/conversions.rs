@@ -1,10 +1,13 @@
 //! Copies whose target does not simply get what the source lists.
 
-use elysiactl::sandbox::Settings;
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Dumped, Settings, sample_id};
 use serde_json::{Value, json};
 use support::post;
-use support::program::World;
+use support::program::{Moment, World};
 
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const MOVE: &str = "col copy Old New --block-writes --switch-alias Current --drain 1ms --verify";
 
 /// A server with the collection `Old`, which has one object for each of `objects`, and the alias `Current`.
@@ -62,4 +65,117 @@ fn a_copy_leaves_out_expired_objects_and_counts_them() {
         assert!(!ended.stderr.contains("warning"), "{ended:#?}");
         assert_eq!(world.store().count("New"), 2);
     }
+}
+
+/// Requires that a tenant of `Shops` has exactly the objects of a collection.
+#[track_caller]
+fn assert_is_tenant(world: &World, collection: &str, tenant: &str) {
+    let mut found = world.store().dump("Shops");
+    found.retain(|object| object.tenant == tenant);
+    let moved = |object| Dumped {
+        tenant: tenant.to_owned(),
+        ..object
+    };
+    let expected = world.store().dump(collection).into_iter().map(moved);
+    assert!(found == expected.collect::<Vec<_>>(), "{tenant} differs");
+}
+
+#[test]
+fn collections_and_archives_become_tenants_also_after_a_kill() {
+    let world = World::with(120);
+    world.store().fill("Other", 50, 4, 2);
+    for format in ["json", "parquet"] {
+        let backup = format!("col backup Other -o {format} --format {format} --batch-size 10");
+        world.run(&backup).with(0);
+    }
+    for (words, collection, tenant) in [
+        ("copy Article Shops --workers 4", "Article", "a"),
+        ("copy Other Shops --merge", "Other", "b"),
+        (
+            "restore --from json latest --name Shops --merge",
+            "Other",
+            "c",
+        ),
+        (
+            "restore --from parquet latest --name Shops --merge",
+            "Other",
+            "d",
+        ),
+    ] {
+        let words =
+            format!("col {words} --tenant-for-all {tenant} --force --verify --batch-size 10");
+        world.run(&format!("{words} --dry-run")).with(0);
+        let killed = world.run_killed(&words, 3, BATCH, Moment::After);
+        assert!(killed.signal.is_some(), "{killed:#?}");
+        let job = world.unfinished().unwrap();
+        let ended = world.run(&format!("jobs resume {job}")).with(0);
+        assert!(!ended.stderr.contains("added to"), "{ended:#?}");
+        assert_is_tenant(&world, collection, tenant);
+    }
+    assert_eq!(world.store().count("Shops"), 270);
+    let words = "col restore --from json latest --name New --tenant-for-all e --verify";
+    world.run(words).with(0);
+    assert_eq!(world.store().tenants("New")["e"], Activity::Hot);
+    assert_eq!(world.store().count("New"), 50);
+}
+
+#[test]
+fn a_move_into_a_new_tenant_follows_every_change_and_leaves_other_tenants_alone() {
+    let world = World::with(60);
+    world.store().fill("Other", 20, 4, 2);
+    world
+        .run("col copy Other Shops --tenant-for-all other")
+        .with(0);
+    let store = world.store().clone();
+    store.advance_clock(Duration::from_mins(10));
+    world.at_request(1, ("PUT", "/v1/schema/Article/shards/"), move || {
+        for position in 0..20 {
+            store.put("Article", "", sample_id("Article", 1, position), None);
+        }
+        store.fill("Article", 9, 4, 3);
+    });
+    let words = "col copy Article Shops --tenant-for-all new --merge --force --block-writes --verify \
+        --switch-alias Current --drain 1ms";
+    world.run(words).with(0);
+    assert_eq!(world.store().count("Shops"), 69);
+    assert_is_tenant(&world, "Article", "new");
+    assert_is_tenant(&world, "Other", "other");
+    assert_eq!(world.store().aliases()["Current"], "Shops");
+
+    // The tenant exists now, so the job cannot tell whose objects it holds.
+    let kept = sample_id("Article", 3, 0);
+    world.store().put("Article", "", kept, None);
+    let again = "col copy Article Shops --tenant-for-all new --merge --force --catch-up";
+    world.run(again).with(3);
+    assert!(world.store().object("Shops", "new", kept).is_some());
+}
+
+#[test]
+fn objects_and_definitions_that_disagree_about_tenants_are_refused_before_any_write() {
+    let world = crate::blocked::with_tenants();
+    world.store().fill("Plain", 5, 4, 1);
+    world.run("col backup Article -o out").with(0);
+    for (name, is_enabled) in [("on.json", true), ("off.json", false)] {
+        let patch = json!({"multiTenancyConfig": {"enabled": is_enabled}});
+        std::fs::write(world.at(name), patch.to_string()).unwrap();
+    }
+    for (words, code, message) in [
+        (
+            "copy Plain New --schema-patch on.json",
+            14,
+            "--tenant-for-all",
+        ),
+        ("copy Article New --schema-patch off.json", 14, "no tenants"),
+        ("copy Plain New --tenant-for-all a/b", 2, "not a valid"),
+        ("copy Article New --tenant-for-all a", 2, "has tenants"),
+        (
+            "restore --from out latest --name New --tenant-for-all a",
+            2,
+            "has tenants",
+        ),
+    ] {
+        let ended = world.run(&format!("col {words}")).with(code);
+        assert!(ended.stderr.contains(message), "{ended:#?}");
+    }
+    assert_eq!(world.writes(), [""; 0]);
 }

@@ -216,6 +216,7 @@ const COPY: &[Case] = &[
         ],
     ),
     ("Article New --block-writes", &["--leave-blocked"]),
+    ("Article New --verify", &["--tenant-for-all one"]),
     ("Article --to :", &["--catch-up", "--name Article=New"]),
     (
         "Article Author",

@@ -91,7 +91,11 @@ impl ArchiveSource {
         if !unit.is_over() {
             self.open.lock().insert(lane.id, unit);
         }
-        self.selection.of(page(taken, end, end.0 >= to))
+        let page = page(taken, end, end.0 >= to);
+        self.selection.of(match &self.archive.tenant_for_all {
+            Some(tenant) => page.in_tenant(tenant),
+            None => page,
+        })
     }
 
     /// False if the table of contents shows that nothing in the unit is selected; then the unit is not read.

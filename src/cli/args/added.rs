@@ -25,6 +25,7 @@ const GROUPS: &[(&str, &str, Augment)] = &[
     ("col", "restore", ReplicaFlags::augment_args),
     ("col", "clear", ReplicaFlags::augment_args),
     ("col", "verify", ReplicaFlags::augment_args),
+    ("col", "copy", CopyFlags::augment_args),
     ("col", "copy", ReplicaFlags::augment_args),
     ("col", "copy", TargetReplicaFlags::augment_args),
     ("col", "diff", ReplicaFlags::augment_args),
@@ -64,6 +65,13 @@ pub(crate) struct JobsResumeFlags {
     /// Do not ask before a restart, or before clearing a collection that the run has not reached yet
     #[arg(long, help_heading = "Resume")]
     pub force: bool,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct CopyFlags {
+    /// Copy a collection without tenants into this tenant of the target
+    #[arg(long, value_name = "TENANT", conflicts_with_all = ["tenants", "shards"])]
+    pub tenant_for_all: Option<String>,
 }
 
 #[derive(Args, Clone, Debug, Default)]

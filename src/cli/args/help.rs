@@ -23,7 +23,7 @@ const GROUPS: [(&str, &str); 14] = [
     ),
     (
         "Target",
-        "to name name-suffix merge on-conflict retry-rejects",
+        "to name name-suffix tenant-for-all merge on-conflict retry-rejects",
     ),
     (
         "Deletion",
@@ -47,7 +47,7 @@ const GROUPS: [(&str, &str); 14] = [
     ),
     (
         "Files of other programs",
-        "flat derive-ids tenant-for-all coerce-dates id-column vector-column column properties-from vector-type",
+        "flat derive-ids coerce-dates id-column vector-column column properties-from vector-type",
     ),
     ("Several collections", "parallel-collections fail-fast"),
     ("Resume", "resume restart resume-within moved"),

@@ -149,7 +149,11 @@ fn options(
             "--schema cannot be used with --merge: the archive has a definition of its own",
         ));
     }
-    if archive.is_ours() && !(request.reading.is_plain() && *columns == ColumnOptions::default()) {
+    let foreign = Reading {
+        tenant_for_all: None,
+        ..request.reading.clone()
+    };
+    if archive.is_ours() && !(foreign.is_plain() && *columns == ColumnOptions::default()) {
         return Err(Error::new(
             Kind::Usage,
             format!(

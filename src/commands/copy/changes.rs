@@ -145,6 +145,14 @@ impl End {
         }
     }
 
+    fn shown_in(self, tenant: Option<Tenant>) -> Self {
+        End {
+            keys: self.keys.shown_in(tenant.clone()),
+            objects: self.objects.shown_in(tenant),
+            ..self
+        }
+    }
+
     /// Sets the number of objects in the collection. If only a few ids are selected, they are requested by id.
     pub fn among(self, objects: u64) -> Self {
         let count = || [(Tenant::NONE, objects)];
@@ -197,10 +205,16 @@ impl Comparison {
         let shape = written_shape(made, &renames)?;
         let one = (&request.collection, definition);
         let two = (&request.name, made);
+        let written: Vec<Tenant> = tenants
+            .iter()
+            .map(|it| request.tenant_in_target(it))
+            .collect();
         Ok(Comparison {
             policy: session.context().policy,
-            source: End::new(source, one, tenants, (with_vectors, shape))?.only(&selection),
-            target: End::new(target, two, tenants, (with_vectors, Shape::of(made)?))?,
+            source: End::new(source, one, tenants, (with_vectors, shape))?
+                .only(&selection)
+                .shown_in(request.added_tenant()),
+            target: End::new(target, two, &written, (with_vectors, Shape::of(made)?))?,
             began: 0,
             rejected: BTreeSet::new(),
             hidden,

@@ -73,7 +73,7 @@ impl Member<'_> {
         let mut changes = self.count_changes(facts, &now, &tenants.active).await?;
         changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
         self.target.count_what_is_left().await?;
-        if self.request.merge && !CATCH_UP.is_in(&self.target.folder.state()?) {
+        if !self.owns_target(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
             // The target may hold other objects. With --catch-up it is meant to equal the source.
             changes.removed = 0;
         }
@@ -140,6 +140,10 @@ impl Member<'_> {
     async fn gone(&self, rejected: &BTreeSet<Key>) -> Result<u64> {
         let mut gone = 0;
         for key in rejected.iter().take(MAX_LOOKED_UP) {
+            let key = match self.request.tenant_for_all {
+                Some(_) => &Key::of(key.id),
+                None => key,
+            };
             let there = self.source.has_object(&self.request.collection, key);
             gone += u64::from(!there.await?);
         }
@@ -173,8 +177,9 @@ impl Member<'_> {
                 ..self.selection.clone()
             },
             renames: self.renames.clone(),
+            tenant_for_all: self.request.added_tenant(),
             rejected: self.rejected(facts)?,
-            merged: self.request.merge,
+            merged: !self.owns_target(facts)?,
             keeps: self.request.keeps_existing(),
             began: self.began,
             cut_over: facts

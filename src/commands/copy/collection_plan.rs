@@ -19,9 +19,9 @@ use crate::commands::target::{
 use crate::commands::{identity, lookup};
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames, Tenant};
-use crate::pipe::Selection;
+use crate::pipe::{Selection, tenant_for_all};
 use crate::weaviate::{
-    self, Client, Collection, CollectionSource, Fitted, ReadPlan, Role, with_names,
+    self, Client, Collection, CollectionSource, Fitted, ReadPlan, Role, with_names, with_tenants,
     without_references,
 };
 
@@ -175,7 +175,7 @@ impl CollectionPlan {
         }
     }
 
-    /// The ids and times in the active tenants of the target, whose definition is `found`.
+    /// The ids and times in the active tenants that the job may write in the target, whose definition is `found`.
     pub async fn target_keys(
         &self,
         session: &Session,
@@ -183,10 +183,13 @@ impl CollectionPlan {
     ) -> Result<CollectionSource> {
         let (client, name) = (&self.ends.target, &self.request.name);
         let policy = session.context().policy;
-        let tenants = match found.has_tenants()? {
+        let mut tenants = match found.has_tenants()? {
             true => active(&policy.run("list tenants", || client.tenants(name)).await?),
             false => vec![Tenant::NONE],
         };
+        if let Some(own) = self.request.added_tenant().filter(|_| self.request.merge) {
+            tenants.retain(|tenant| *tenant == own);
+        }
         let plan = ReadPlan::choose(client, found, weaviate::Wanted::Keys)?;
         Ok(CollectionSource::new(
             client.clone(),
@@ -264,6 +267,27 @@ impl CollectionPlan {
         Ok(())
     }
 
+    /// Refuses a definition with tenants for objects without one, and the reverse.
+    fn check_tenancy(&self) -> Result<()> {
+        let (source, name) = (&self.request.collection, &self.request.name);
+        let objects_have_tenants =
+            self.request.tenant_for_all.is_some() || self.ends.found.definition.has_tenants()?;
+        let (message, hint) = match (self.fitted.definition.has_tenants()?, objects_have_tenants) {
+            (true, false) => (
+                format!("`{name}` would have tenants, but the objects of `{source}` have none"),
+                "name their tenant with --tenant-for-all",
+            ),
+            (false, true) => (
+                format!("`{name}` would have no tenants, but the objects of `{source}` need them"),
+                "remove `multiTenancyConfig` from the patch",
+            ),
+            _ => return Ok(()),
+        };
+        Err(Error::new(Kind::Incompatible, message)
+            .with_kept("nothing was written")
+            .with_hint(hint))
+    }
+
     async fn check_permissions(&self, session: &Session) -> Result<()> {
         let (request, ends) = (&self.request, &self.ends);
         let blocks = request.block_writes.is_some();
@@ -302,12 +326,7 @@ impl CollectionPlan {
         if !matches!(self.there, Collection::Found(_)) {
             check_modules(session, target, definition, Wording::COPY).await?;
         }
-        if definition.has_tenants()? && self.seen.chosen.contains(&Tenant::NONE) {
-            let (source, name) = (&request.collection, &request.name);
-            let message =
-                format!("`{name}` would have tenants, but the objects of `{source}` have none");
-            return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was written"));
-        }
+        self.check_tenancy()?;
         if definition.has_tenants()? {
             let (name, tenants) = (&request.name, &request.tenants);
             lookup::check_sees_all_tenants(session, target, name, tenants).await?;
@@ -348,7 +367,7 @@ impl CollectionPlan {
         let counted = self.seen.counts.iter().filter(|(_, count)| *count > 0);
         let counted = counted.map(|(tenant, _)| tenant);
         let filled = counted.chain(&self.seen.to_activate);
-        let filled: BTreeSet<String> = filled.filter_map(Tenant::name).map(str::to_owned).collect();
+        let filled = filled.filter_map(Tenant::name).map(str::to_owned);
         Existing {
             session,
             client: &self.ends.target,
@@ -356,14 +375,18 @@ impl CollectionPlan {
             there: &self.there,
             wanted: Some(&self.fitted.definition),
             rules: request.rules(),
-            filled,
+            filled: filled.chain(request.tenant_for_all.clone()).collect(),
         }
     }
 }
 
 /// The definition of the source with the new name and the user's changes.
 fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Result<Wanted> {
-    let definition = request.subset.narrow(with_names(source, renames)?)?;
+    let mut definition = request.subset.narrow(with_names(source, renames)?)?;
+    if let Some(name) = &request.tenant_for_all {
+        tenant_for_all(name, source)?;
+        definition = with_tenants(definition)?;
+    }
     let mut wanted = request.reshape.apply(&definition, &request.name)?;
     if request.skip_references {
         wanted.definition = without_references(&wanted.definition)?;

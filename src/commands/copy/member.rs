@@ -25,7 +25,7 @@ use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
     Client, Collection, CollectionSink, CollectionSource, ReadPlan, ReferenceSink, Requirements,
-    TenantState, dropped_vectors, version_numbers, with_names, with_properties,
+    TenantState, TenantStatus, dropped_vectors, version_numbers, with_names, with_properties,
 };
 
 /// The current definitions of both ends. Applications may add properties to the source during a copy.
@@ -166,7 +166,18 @@ impl Member<'_> {
             self.seen.chosen.binary_search(&tenant).is_ok()
         };
         let chosen = self.seen.tenants.iter().filter(is_chosen);
-        chosen.cloned().collect()
+        let added = self.request.tenant_for_all.clone().map(|name| TenantState {
+            name,
+            status: TenantStatus::Hot,
+        });
+        chosen.cloned().chain(added).collect()
+    }
+
+    /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
+    pub fn owns_target(&self, facts: &MemberFacts) -> Result<bool> {
+        let existing = &facts.created()?.made.active;
+        let tenant = self.request.added_tenant();
+        Ok(!self.request.merge || tenant.is_some_and(|tenant| !existing.contains(&tenant)))
     }
 
     /// The tenants that are copied and still exist.
@@ -187,7 +198,8 @@ impl Member<'_> {
         let (client, name) = (self.source.clone(), self.request.collection.clone());
         let source = CollectionSource::new(client.clone(), name.clone(), tenants.to_vec(), plan)
             .counted(self.seen.counts.iter().cloned())
-            .only(self.selection.clone());
+            .only(self.selection.clone())
+            .shown_in(self.request.added_tenant());
         let folder = self.target.folder.clone();
         ActivatingSource::new(
             source,

@@ -36,7 +36,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, State};
-use crate::model::CollectionName;
+use crate::model::{CollectionName, Tenant};
 use crate::sync::Mutex;
 pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
@@ -55,6 +55,16 @@ impl CopyOptions {
             with_data: true,
             with_vectors: !self.skip_vectors,
         }
+    }
+
+    /// The tenant in which the objects of a source without tenants are read, written and recorded.
+    fn added_tenant(&self) -> Option<Tenant> {
+        self.tenant_for_all.as_deref().map(Tenant::named)
+    }
+
+    /// The tenant of the target that gets the objects of this tenant of the source.
+    fn tenant_in_target(&self, tenant: &Tenant) -> Tenant {
+        self.added_tenant().unwrap_or_else(|| tenant.clone())
     }
 
     /// True for a collection that is neither the source nor the target.
@@ -309,7 +319,7 @@ impl Operation for CopyOperation<'_> {
         let subject = subject_of(&self.identity.targets().collect::<Vec<&str>>());
         let verb = verb(self, group, &claimed)?;
         let run = Box::pin(self.session.run(&verb, claimed, &subject));
-        let outcome = migration::pause::with_heartbeat(&first(&verb.members)?.target, run).await;
+        let outcome = migration::pause::with_heartbeat(first(&verb.members)?, run).await;
         for member in &verb.members {
             member.put_tenants_back(&outcome).await?;
         }

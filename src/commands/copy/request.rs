@@ -16,6 +16,8 @@ use crate::model::Definition;
 const DEFINITION: &str = "definition";
 /// A setting of the identity, set if cross-references are left out.
 const REFERENCES: &str = "references";
+/// A setting of the identity: the value of `--tenant-for-all`.
+const TENANT_FOR_ALL: &str = "tenant for all";
 
 /// Set if `--force-schema` was given.
 const FORCE_SCHEMA: Flag = Flag::named("force schema");
@@ -51,6 +53,9 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     settings.extend(hash.map(|hash| (DEFINITION.to_owned(), hash)));
     if request.skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
+    }
+    if let Some(name) = &request.tenant_for_all {
+        settings.push((TENANT_FOR_ALL.to_owned(), name.clone()));
     }
     Ok(request.subset.identify(Identity {
         collections: if sources.len() > 1 {

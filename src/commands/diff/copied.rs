@@ -11,7 +11,7 @@ use crate::commands::diff::report::{Change, Comparison};
 use crate::commands::session::Session;
 use crate::commands::tenants::activation::TenantsToActivate;
 use crate::error::Result;
-use crate::model::{CollectionName, Key, Renames, Times};
+use crate::model::{CollectionName, Key, Renames, Tenant, Times};
 use crate::weaviate::Client;
 use crate::weaviate::with_names;
 
@@ -25,6 +25,8 @@ pub(in crate::commands) struct CopiedPart<'a> {
     pub selection: Selection,
     /// The new name of the collection.
     pub renames: Renames,
+    /// The tenant that has got the objects of a source without tenants.
+    pub tenant_for_all: Option<Tenant>,
     /// The objects that the server rejected.
     pub rejected: BTreeSet<Key>,
     /// True if the target may hold other objects, too.
@@ -43,7 +45,7 @@ pub(in crate::commands) struct CopiedPart<'a> {
 /// Compares every object of the target with the source, before the tenants of the target get their final states.
 pub(in crate::commands) async fn verify_copy(
     session: &Session,
-    part: CopiedPart<'_>,
+    mut part: CopiedPart<'_>,
 ) -> Result<Comparison> {
     let judge = Copied {
         rejected: part.rejected,
@@ -59,6 +61,10 @@ pub(in crate::commands) async fn verify_copy(
     let mut two = Seen::of_collection(session, part.source, part.source_name).await?;
     two.allow_activation(part.to_activate);
     two.select(&part.selection);
+    if let Some(tenant) = part.tenant_for_all {
+        part.selection.tenants = Some([Tenant::NONE, tenant.clone()].into());
+        two.show_in(tenant);
+    }
     // The objects are compared as the target has stored them.
     two.definition = with_names(&one.definition, &part.renames.reversed())?;
     let wanted = Wanted {

@@ -46,6 +46,9 @@ pub struct CopyOptions {
     pub switch_alias: Option<String>,
     /// Set to block writes to the source while the last changes are copied.
     pub block_writes: Option<BlockWrites>,
+    /// The tenant that gets the objects of a source without tenants.
+    #[serde(default)]
+    pub tenant_for_all: Option<String>,
     /// Stands for `reshape` in a job that has recorded only the changed definition: the hash of the changes.
     pub(crate) reshape_hash: Option<String>,
 }
@@ -70,6 +73,7 @@ impl CopyOptions {
             catch_up: false,
             switch_alias: None,
             block_writes: None,
+            tenant_for_all: None,
             reshape_hash: None,
         }
     }

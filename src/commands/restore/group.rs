@@ -10,7 +10,7 @@ use crate::commands::target::bad_reference;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
 use crate::model::{CollectionName, Definition, Renames};
-use crate::weaviate::{with_names, without_references};
+use crate::weaviate::{with_names, with_tenants, without_references};
 
 /// The opened archives, before any request to the server.
 pub(super) struct Group {
@@ -44,7 +44,10 @@ impl Group {
         let renames = Renames::of(pairs)?;
         let mut parts = Vec::new();
         for (request, (archive, name)) in requests.iter().zip(archives) {
-            let definition = with_names(archive.last_definition(), &renames)?;
+            let mut definition = with_names(archive.last_definition(), &renames)?;
+            if request.reading.tenant_for_all.is_some() {
+                definition = with_tenants(definition)?;
+            }
             let mut wanted = request.reshape.apply(&definition, &name)?;
             if request.skip_references {
                 wanted.definition = without_references(&wanted.definition)?;

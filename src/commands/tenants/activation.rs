@@ -142,7 +142,7 @@ impl ActivatingSource {
     /// Passes a page to the guard for witnesses. After a failure the identity must be checked again.
     fn tell(&self, fetched: &Result<Page>, is_woken: bool) -> Result<()> {
         match (&self.guard, fetched) {
-            (Some(guard), Ok(page)) => guard.saw(page, is_woken),
+            (Some(guard), Ok(page)) => guard.saw(&self.source.as_stored(page), is_woken),
             (Some(guard), Err(_)) => {
                 guard.distrust();
                 Ok(())

@@ -7,6 +7,7 @@ mod by_ids;
 mod split_point;
 mod unreadable;
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, MutexGuard};
@@ -35,6 +36,8 @@ pub struct CollectionSource {
     selection: Arc<Selection>,
     /// The selected parts of each object.
     parts: Arc<Selection>,
+    /// The tenant in which the objects of a collection without tenants appear.
+    tenant_for_all: Option<Tenant>,
     /// The maximum page size of the server, as far as it is known.
     cap: AtomicU32,
     read_aheads: Mutex<HashMap<LaneId, ReadAhead>>,
@@ -67,6 +70,7 @@ impl CollectionSource {
             total: 0,
             selection: Arc::default(),
             parts: Arc::default(),
+            tenant_for_all: None,
             cap: AtomicU32::new(u32::MAX),
             read_aheads: Mutex::default(),
         }
@@ -89,6 +93,37 @@ impl CollectionSource {
         self.parts = Arc::new(selection.of_each_object());
         self.selection = Arc::new(selection);
         self
+    }
+
+    /// Shows the objects of a collection without tenants in this tenant. Bounds and cursors still have none.
+    pub(crate) fn shown_in(self, tenant_for_all: Option<Tenant>) -> Self {
+        CollectionSource {
+            tenant_for_all,
+            ..self
+        }
+    }
+
+    fn shown(&self, page: Page) -> Page {
+        match &self.tenant_for_all {
+            Some(tenant) => page.in_tenant(tenant),
+            None => page,
+        }
+    }
+
+    /// One of its pages with the keys that the server knows.
+    pub(crate) fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+        match self.tenant_for_all {
+            Some(_) => Cow::Owned(page.clone().in_tenant(&Tenant::NONE)),
+            None => Cow::Borrowed(page),
+        }
+    }
+
+    /// The keys by which the server knows these objects.
+    fn stored_keys<'k>(&self, keys: &'k [Key]) -> Cow<'k, [Key]> {
+        match self.tenant_for_all {
+            Some(_) => keys.iter().map(|key| Key::of(key.id)).collect(),
+            None => Cow::Borrowed(keys),
+        }
     }
 
     /// True if it depends on their contents which objects are read.
@@ -437,17 +472,17 @@ impl Source for CollectionSource {
             read_ahead.saw(page);
         }
         self.read_aheads().insert(lane.id, read_ahead);
-        self.selection.of(page?)
+        Ok(self.shown(self.selection.of(page?)?))
     }
 
     async fn again(&self, _: &Lane, _: &Intent, keys: &[Key]) -> Result<Page> {
-        self.batch_again(keys).await
+        Ok(self.shown(self.batch_again(&self.stored_keys(keys)).await?))
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
         match self.few_ids() {
             Some(_) => Ok(None),
-            None => self.split_point_beyond(lane, page).await,
+            None => self.split_point_beyond(lane, &self.as_stored(page)).await,
         }
     }
 
@@ -458,11 +493,13 @@ impl Source for CollectionSource {
         reason: &str,
     ) -> Result<Option<Page>> {
         if let Some(ids) = self.few_ids() {
-            return Ok(self.unreadable_id(ids, range(lane, cursor)?, reason));
+            let page = self.unreadable_id(ids, range(lane, cursor)?, reason);
+            return Ok(page.map(|page| self.shown(page)));
         }
         let page = self.unreadable_after(lane, cursor, reason).await?;
         page.iter().for_each(|page| self.count_listed(page));
-        page.map(|page| self.selection.of(page)).transpose()
+        let page = page.map(|page| self.selection.of(page)).transpose()?;
+        Ok(page.map(|page| self.shown(page)))
     }
 }
 

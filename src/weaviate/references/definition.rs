@@ -62,6 +62,16 @@ pub fn with_properties(definition: &Definition, names: &BTreeSet<String>) -> Res
     Definition::parse(value.to_string())
 }
 
+/// The definition with multi-tenancy enabled.
+pub(crate) fn with_tenants(definition: Definition) -> Result<Definition> {
+    if definition.has_tenants()? {
+        return Ok(definition);
+    }
+    let mut value = definition.value()?;
+    set_member(&mut value, &["multiTenancyConfig", "enabled"], true.into())?;
+    Definition::parse(value.to_string())
+}
+
 /// Removes properties from `create`, the body of a creation, and returns them. The server refuses a definition that refers
 /// to a missing collection. So the first property that refers to a collection outside of `existing` is removed, and all
 /// properties after it. Add them in the returned order after all collections exist; this keeps the order of the properties.

@@ -41,7 +41,11 @@ impl Client {
 
     pub(crate) fn clear_evidence(&self, name: &CollectionName) {
         if let Some(collection) = self.replicated.get(name) {
-            *collection.evidence.lock() = Evidence::default();
+            let mut evidence = collection.evidence.lock();
+            *evidence = Evidence {
+                was_stale_before: evidence.was_stale || evidence.was_stale_before,
+                ..Evidence::default()
+            };
         }
     }
 

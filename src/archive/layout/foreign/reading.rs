@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{CollectionName, Definition};
 
-/// How to read a file that another program wrote. Archives of ours need none of this and ignore it.
+/// How to read a file that another program wrote. Archives of ours ignore everything but `tenant_for_all`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reading {

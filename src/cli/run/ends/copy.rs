@@ -3,6 +3,7 @@
 use std::num::NonZeroU32;
 
 use crate::api::{CopyOptions, Limits, Request};
+use crate::cli::args::added::CopyFlags;
 use crate::cli::args::ends::copy::CopyArgs;
 use crate::cli::config::Purpose;
 use crate::cli::run::backup::inactive;
@@ -46,10 +47,10 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         args.force || !args.merge || args.resume.resume,
     );
     let names = names::all(&session, &source.connection, args).await?;
-    let reshape = reshape(args)?;
+    let (reshape, added) = (reshape(args)?, run.line.added::<CopyFlags>()?);
     let all = names
         .into_iter()
-        .map(|names| options(args, names, reshape.clone()));
+        .map(|names| options(args, &added, names, reshape.clone()));
     let mut request = Request::copy(all).limits(run.limits(&args.tuning, Limits::default())?);
     request.is_forced = args.force;
     let ends = Connections {
@@ -59,7 +60,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     run.carry_out(&session, &ends, request).await
 }
 
-fn options(args: &CopyArgs, names: Names, reshape: Reshape) -> CopyOptions {
+fn options(args: &CopyArgs, added: &CopyFlags, names: Names, reshape: Reshape) -> CopyOptions {
     CopyOptions {
         tenants: args.tenants.clone(),
         inactive: inactive(args.activate_tenants, args.skip_inactive),
@@ -79,6 +80,7 @@ fn options(args: &CopyArgs, names: Names, reshape: Reshape) -> CopyOptions {
             stays: args.leave_blocked,
             drain: args.drain,
         }),
+        tenant_for_all: added.tenant_for_all.clone(),
         ..CopyOptions::new(names.source, names.target)
     }
 }

@@ -1,7 +1,7 @@
 //! `--catch-up`: copies what applications have changed in the source since it was read, and deletes what they have deleted.
 //!
 //! Each pass compares both ends and handles the differences. An object is compared if its update time is not that of the
-//! recorded version. Objects are deleted only in a collection that this job created, and only after one more look at the
+//! recorded version. Objects are deleted only in a collection or tenant that this job created, and only after one more look at the
 //! source. Every pass can be repeated.
 //!
 //! Rejected objects are tried again after each pass: they may have needed a new property, or a new object to refer to.
@@ -131,7 +131,7 @@ impl<'a> CatchUp<'a> {
         self.rejected
             .retain(|key, _| !deleted.contains(key.tenant.as_str()));
         let mut keys: Vec<Key> = self.rejected.keys().cloned().collect();
-        keys.retain(|key| self.compared.binary_search(&key.tenant).is_ok());
+        keys.retain(|key| self.compares(key));
         if keys.is_empty() {
             return Ok(());
         }
@@ -154,6 +154,11 @@ impl<'a> CatchUp<'a> {
         let pass = std::mem::take(&mut self.current);
         self.done.passes.push(pass);
         pass.copied + pass.deleted
+    }
+
+    /// True if the last pass compared the tenant of this object.
+    fn compares(&self, key: &Key) -> bool {
+        self.compared == [Tenant::NONE] || self.compared.binary_search(&key.tenant).is_ok()
     }
 
     /// True if a tenant that the last pass compared is gone or inactive.
@@ -225,7 +230,7 @@ impl<'a> CatchUp<'a> {
     async fn handle_changes(&mut self, copier: &Copier) -> Result<()> {
         let knew_target = std::mem::take(&mut self.knows_target);
         // Nothing else writes to a new collection, so the source alone shows what was changed.
-        if self.current.writes_blocked && knew_target && !self.member.request.merge {
+        if self.current.writes_blocked && knew_target && self.member.owns_target(self.facts)? {
             self.pass_over_source(copier).await?;
         } else {
             self.pass_over_both(copier).await?;
@@ -304,9 +309,14 @@ impl<'a> CatchUp<'a> {
         let plan = ReadPlan::choose(client, &self.member.source_definition, Wanted::Keys)?;
         let source =
             CollectionSource::new(client.clone(), name.clone(), self.compared.clone(), plan)
-                .only(self.member.selection.clone());
+                .only(self.member.selection.clone())
+                .shown_in(self.member.request.added_tenant());
         let Part { after, until } = part;
-        let copied = self.copied.between(after.clone(), until.clone());
+        let recorded =
+            |key: &Key| key.in_tenant(&self.member.request.tenant_in_target(&key.tenant));
+        let copied = self
+            .copied
+            .between(after.as_ref().map(recorded), until.as_ref().map(recorded));
         let listed = InOrder::of(
             &comparison.policy,
             &source,
@@ -316,7 +326,7 @@ impl<'a> CatchUp<'a> {
         while let Some((key, pair)) = keys.next().await? {
             match pair {
                 // Deleted tenants are gone from the target, too.
-                Pair::First(_) if self.compared.binary_search(&key.tenant).is_err() => {}
+                Pair::First(_) if !self.compares(&key) => {}
                 Pair::First(_) => found.deleted.push(key),
                 Pair::Both(version, now) if version == Version::Updated(now.updated) => {}
                 _ if comparison.rejected.contains(&key) => {}
@@ -396,15 +406,16 @@ impl<'a> CatchUp<'a> {
             .extend(rejects.into_iter().map(|it| (it.key, it.reason)));
     }
 
-    /// Deletes objects that the source no longer has. A merge keeps them.
+    /// Deletes objects that the source no longer has. A merge into existing objects keeps them.
     async fn delete(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
         }
         self.copied.set(keys, Version::Uncertain)?;
-        let deleted = match self.member.request.merge {
-            true => Vec::new(),
-            false => copier.delete(self.member, keys).await?,
+        let deleted = if self.member.owns_target(self.facts)? {
+            copier.delete(self.member, keys).await?
+        } else {
+            Vec::new()
         };
         self.current.deleted += deleted.len() as u64;
         if self.current.writes_blocked {

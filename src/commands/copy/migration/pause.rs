@@ -10,6 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
+use crate::commands::copy::member::Member;
 use crate::commands::copy::request::{CATCH_UP, COPIES_ALIASES, first};
 use crate::commands::key_merge::KeyStream;
 use crate::commands::reconcile::InOrder;
@@ -29,9 +30,9 @@ const INTERVAL: Duration = Duration::from_secs(30);
 /// 60 s between the clocks of two nodes.
 const MARGIN: i64 = 180_000;
 
-/// Runs the job. If it will catch up in a collection of its own, records the time while it runs.
+/// Runs the job. If it will catch up in a collection or tenant of its own, records the time while it runs.
 pub(in crate::commands::copy) async fn with_heartbeat<T>(
-    target: &Target<'_>,
+    member: &Member<'_>,
     run: impl Future<Output = Result<T>>,
 ) -> Result<T> {
     let Target {
@@ -39,8 +40,9 @@ pub(in crate::commands::copy) async fn with_heartbeat<T>(
         client,
         folder,
         ..
-    } = target;
-    if target.rules.merge || !CATCH_UP.is_in(&folder.state()?) {
+    } = &member.target;
+    let request = &member.request;
+    if request.merge && request.tenant_for_all.is_none() || !CATCH_UP.is_in(&folder.state()?) {
         return run.await;
     }
     let Some(time) = server_time(session, client).await? else {
@@ -91,7 +93,8 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     else {
         return Ok(());
     };
-    for planned in group {
+    // The collection of a merge is in use anyway.
+    for planned in group.iter().filter(|it| !it.request.merge) {
         if let Some(alias) = alias_of_others(session, planned, state).await? {
             let what = format!("applications may have written through alias `{alias}`");
             return Err(in_use(planned, state, &what));

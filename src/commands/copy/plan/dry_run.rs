@@ -120,7 +120,7 @@ async fn count_conflicts(
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
     let there: HashSet<Tenant> = there.into_iter().collect();
     let active: Vec<Tenant> = active
-        .filter(|tenant| there.contains(tenant))
+        .filter(|tenant| there.contains(&request.tenant_in_target(tenant)))
         .cloned()
         .collect();
     let source = &ends.found.definition;

@@ -81,6 +81,10 @@ pub(in crate::commands::copy) fn plan_with(
 fn describe_tenants(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     let seen = &planned.seen;
+    if let Some(name) = &request.tenant_for_all {
+        plan.typed("tenants", format!("`{name}` gets all objects"), 1);
+        return;
+    }
     if seen.tenants.is_empty() {
         plan.typed("tenants", "none", 0);
         return;

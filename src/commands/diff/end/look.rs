@@ -71,6 +71,7 @@ pub(super) async fn look_live(
             tenants: active,
             inactive,
             to_activate: None,
+            tenant_for_all: None,
             plan,
             counted: OnceLock::new(),
         })),

@@ -84,6 +84,8 @@ struct Live {
     inactive: Vec<String>,
     /// Inactive tenants that are activated to be read; they are not in `inactive`.
     to_activate: Option<TenantsToActivate>,
+    /// The tenant in which the objects of a collection without tenants appear.
+    tenant_for_all: Option<Tenant>,
     plan: ReadPlan,
     /// Active tenants with their number of objects before the comparison.
     counted: OnceLock<Vec<(Tenant, u64)>>,
@@ -200,6 +202,13 @@ impl Seen {
             to_activate.tenants = allowed.iter().map(|name| Tenant::named(name)).collect();
             live.inactive = inactive;
             live.to_activate = Some(to_activate).filter(|_| !allowed.is_empty());
+        }
+    }
+
+    /// Shows the objects of a live collection without tenants in this tenant.
+    pub fn show_in(&mut self, tenant: Tenant) {
+        if let Holds::Live(live) = &mut self.holds {
+            live.tenant_for_all = Some(tenant);
         }
     }
 
@@ -325,7 +334,9 @@ impl Live {
             true => ReadPlan::PropertiesOverRest,
         };
         let (client, name) = (self.client.clone(), self.name.clone());
-        CollectionSource::new(client, name, all, plan).counted(counts)
+        CollectionSource::new(client, name, all, plan)
+            .counted(counts)
+            .shown_in(self.tenant_for_all.clone())
     }
 }
 

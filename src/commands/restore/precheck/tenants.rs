@@ -77,7 +77,7 @@ impl Precheck<'_> {
                     "collection `{}` has tenants, but no object of the archive has one",
                     self.name
                 ),
-                "give each object a member `tenant`, or pass --schema-patch with {\"multiTenancyConfig\":{\"enabled\":false}} to restore them without tenants",
+                "pass --tenant-for-all NAME, give each object a member `tenant`, or pass --schema-patch with {\"multiTenancyConfig\":{\"enabled\":false}} to restore them without tenants",
             ),
             Some(first) => self.refusal(
                 format!("no object has a valid tenant name: `{first}` is invalid"),

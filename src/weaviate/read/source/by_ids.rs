@@ -21,7 +21,8 @@ const DELETED: &str = "it was deleted from the source in the meantime";
 impl CollectionSource {
     /// The selected objects with these keys, which must be sorted and of active tenants. Missing objects are left out.
     pub async fn these(&self, keys: &[Key]) -> Result<Page> {
-        self.selection.of(self.by_keys(keys).await?)
+        let page = self.by_keys(&self.stored_keys(keys)).await?;
+        Ok(self.shown(self.selection.of(page)?))
     }
 
     /// The ids to read, if it is faster to request each of them than to read the whole collection.

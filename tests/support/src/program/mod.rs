@@ -310,6 +310,16 @@ impl World {
         running
     }
 
+    /// Waits until a fault was applied to a request.
+    #[track_caller]
+    pub fn wait_until_struck(&self, rule: usize) {
+        let since = Instant::now();
+        while self.sandbox.faults().struck(rule) == 0 {
+            assert!(since.elapsed() < STUCK, "the request never came");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+
     /// All requests so far that may have changed something.
     pub fn writes(&self) -> Vec<String> {
         let is_write =
