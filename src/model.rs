@@ -11,6 +11,7 @@ mod json;
 mod object_id;
 mod older;
 mod property;
+mod selector;
 mod similar;
 
 pub use beacon::{Beacon, Renames};
@@ -22,6 +23,7 @@ pub use json::{
 pub use object_id::ObjectId;
 pub use older::stored_name;
 pub use property::{DataType, PropertyType};
+pub(crate) use selector::{Selector, is_meant};
 pub use similar::closest;
 
 use std::collections::BTreeSet;

@@ -6,6 +6,7 @@
 //! | `.NAME.verified.json` | when an archive was verified, and the result |
 //! | `.readers/NAME/READER` | that a run reads an archive, which must not be deleted |
 //! | `.readers/NAME/prune-…` | that a prune is about to delete an archive, which must not be read |
+//! | `.runs/…` | which collections a run was to save, and its archives |
 //! | `.NAME.deleted` | that an archive is being deleted |
 //!
 //! This module opens no archives. Nothing here decides by the cache.
@@ -16,6 +17,7 @@ mod mark;
 mod readers;
 mod removal;
 mod retention;
+mod runs;
 mod verification;
 
 pub use cache::{FILE, cached, remember};
@@ -25,4 +27,5 @@ pub use readers::{Reading, reader_of, used};
 pub(crate) use removal::REPEATED;
 pub use removal::{Removal, remove, remove_rest};
 pub use retention::{Candidate, Policy, Reason};
+pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord};
 pub use verification::Verification;

@@ -32,6 +32,10 @@ const NOT_RESUMED: &[(&str, &str)] = &[
     ("url grpc-url", "every case has them as variables"),
     ("api-key target-api-key", "a secret; the resume asks for it"),
     ("state-dir", "the printed command has it"),
+    (
+        "run at use-archive",
+        "they choose archives, whose paths the job records; see tests/recovery",
+    ),
     ("retry-rejects", "needs an earlier job; see `rejects`"),
 ];
 

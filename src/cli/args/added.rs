@@ -7,7 +7,8 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use clap::{Args, Command, CommandFactory, ValueEnum};
+use clap::{Arg, Args, Command, CommandFactory, ValueEnum};
+use jiff::Timestamp;
 
 use super::{Cli, values};
 use crate::archive::{ColumnOptions, VectorType};
@@ -20,6 +21,10 @@ const GROUPS: &[(&str, &str, Augment)] = &[
     ("col", "backup", VectorFlags::augment_args),
     ("col", "create", DefinitionFlags::augment_args),
     ("col", "restore", ColumnFlags::augment_args),
+    ("col", "restore", restore_choice),
+    ("backups", "ls", ListFlags::augment_args),
+    ("backups", "check", CheckFlags::augment_args),
+    ("backups", "prune", PruneFlags::augment_args),
     ("jobs", "resume", JobsResumeFlags::augment_args),
     ("col", "backup", ReplicaFlags::augment_args),
     ("col", "restore", ReplicaFlags::augment_args),
@@ -65,6 +70,68 @@ pub(crate) struct JobsResumeFlags {
     /// Do not ask before a restart, or before clearing a collection that the run has not reached yet
     #[arg(long, help_heading = "Resume")]
     pub force: bool,
+    /// For a restore: take this archive instead of the damaged one of its collection; repeatable
+    #[arg(long, value_name = "FILE", help_heading = "Resume")]
+    pub use_archive: Vec<String>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct ChoiceFlags {
+    /// Take exactly the archives of this run: an id from `backups ls --runs`, or `latest`
+    #[arg(long, value_name = "ID", conflicts_with = "at")]
+    pub run: Option<String>,
+    /// Take the last run that has ended by this time, such as "2026-02-01 10:30" (UTC), or 3d for three days ago
+    #[arg(long, value_name = "TIME", value_parser = values::time)]
+    pub at: Option<Timestamp>,
+    /// Leave out these collections: names, a comma list, a glob, or @FILE
+    #[arg(long, value_name = "COLLECTION")]
+    pub exclude: Vec<String>,
+    /// Only archives of the cluster with this label or address
+    #[arg(long, value_name = "LABEL")]
+    pub cluster_label: Option<String>,
+    /// Take this archive instead of the chosen one of its collection: a path or an id; repeatable
+    #[arg(long, value_name = "FILE")]
+    pub use_archive: Vec<String>,
+}
+
+fn restore_choice(command: Command) -> Command {
+    let point = |flag: Arg| {
+        flag.requires("from")
+            .conflicts_with_all(["latest", "retry_rejects"])
+    };
+    let other = |flag: Arg| flag.conflicts_with("retry_rejects");
+    ChoiceFlags::augment_args(command)
+        .mut_arg("files", |files| {
+            files.required_unless_present_any(["run", "at"])
+        })
+        .mut_arg("run", point)
+        .mut_arg("at", point)
+        .mut_arg("exclude", other)
+        .mut_arg("cluster_label", other)
+        .mut_arg("use_archive", other)
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct ListFlags {
+    /// List the backups of several collections instead of their archives
+    #[arg(long, conflicts_with_all = ["tags", "note"])]
+    pub runs: bool,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct CheckFlags {
+    /// Do not check these collections: names, a comma list, a glob, or @FILE
+    #[arg(long, value_name = "COLLECTION")]
+    pub exclude: Vec<String>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct PruneFlags {
+    /// Delete all archives of the named collections, also the last ones
+    #[arg(long, requires = "collections", conflicts_with_all = [
+        "keep_last", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "keep_within", "keep_tags",
+    ])]
+    pub retire: bool,
 }
 
 #[derive(Args, Clone, Debug, Default)]

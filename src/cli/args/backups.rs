@@ -76,8 +76,8 @@ pub struct BackupsShowArgs {
 
 /// Check that the last complete backup of each collection is not too old
 ///
-/// Without COLLECTION, every collection that has an archive is checked; name a collection to notice that it was never backed
-/// up. The exit code is 13 if a backup is too old or missing. Archives that hold only a part of their collection do not
+/// Without COLLECTION, every collection is checked that has an archive or that the last run was to save. The exit code is 13
+/// if a backup is too old or missing, or if the last run has not saved a collection. Archives that hold only a part of their collection do not
 /// count. The server is not contacted, and the objects in the archives are not read.
 #[derive(Args, Clone, Debug)]
 #[command(

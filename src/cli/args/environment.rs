@@ -15,8 +15,9 @@ use super::{Refusal, added, context, refusal};
 use crate::error::{Error, Kind};
 
 /// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
-const COMMAND_LINE_ONLY: [&str; 12] = [
+const COMMAND_LINE_ONLY: &[&str] = &[
     "force",
+    "retire",
     "restart",
     "moved",
     "remove-target",

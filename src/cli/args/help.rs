@@ -14,7 +14,7 @@ const JOBS: [&str; 4] = ["backup", "restore", "copy", "clear"];
 const GROUPS: [(&str, &str); 14] = [
     (
         "Selection",
-        "from latest all exclude with-references tenant where ids property include-data schema-only skip-data \
+        "from latest run at use-archive all exclude with-references tenant where ids property include-data schema-only skip-data \
          include-vectors skip-vectors skip-references",
     ),
     (
@@ -66,7 +66,7 @@ const GROUPS: [(&str, &str); 14] = [
 ];
 
 /// The flags that `-h` shows.
-const COMMON: &str = "dry-run force verify resume from latest all tenant output format keep-last to name merge backup-to \
+const COMMON: &str = "dry-run force verify resume from latest run at all tenant output format keep-last to name merge backup-to \
     delete-schema activate-tenants target-url";
 
 /// Applies the layout to a command and to all commands below it.

@@ -188,14 +188,18 @@ impl CommandLine {
         let words: Vec<OsString> = words.into_iter().collect();
         let layered = environment::parse(&command(), words, environment)?;
         let mut cli = Cli::from_arg_matches(&layered.matches).map_err(|error| refusal(&error))?;
+        let mut matches = layered.matches;
+        while let Some((_, below)) = matches.remove_subcommand() {
+            matches = below;
+        }
+        if let Command::Col(ColCommand::Restore(args)) = &mut cli.command {
+            // With these flags, too, the names are those of collections.
+            args.latest |= matches.contains_id("run") || matches.contains_id("at");
+        }
         match &mut cli.command {
             Command::Col(command) => command.expand().map_err(Refusal::Usage)?,
             Command::Backups(command) => command.expand().map_err(Refusal::Usage)?,
             _ => {}
-        }
-        let mut matches = layered.matches;
-        while let Some((_, below)) = matches.remove_subcommand() {
-            matches = below;
         }
         let variables = layered.variables;
         Ok(CommandLine {

@@ -80,9 +80,11 @@ const NOT_WITH_RETRIES: [&str; 28] = [
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col restore --from ./backups --latest Article --verify --resume\n  \
+    elysiactl col restore --from ./backups --run latest --verify --resume\n  \
     elysiactl col restore ./backups/Article_full_20260201_103000.json --name ArticleCopy")]
 pub struct RestoreArgs {
-    /// Archives: paths, a glob, or @FILE; with --from also ids, `latest` or `latest:COLLECTION`; `-` is standard input
+    /// Archives: paths, a glob, or @FILE; with --from also ids, `latest` or `latest:COLLECTION`; `-` is standard input.
+    /// With --latest, --run or --at: collections
     #[arg(value_name = "FILE", required_unless_present_any = ["latest", "retry_rejects"])]
     pub files: Vec<String>,
     /// Name of the new collection [default: as archived]; OLD=NEW for one of several, repeatable
@@ -145,7 +147,7 @@ pub struct RestoreArgs {
     /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
-    /// Restore the last complete archive of each collection at --from; FILE then names collections
+    /// Restore the last complete archive of each collection at --from
     #[arg(long, requires = "from")]
     pub latest: bool,
     /// Only send the rejected objects of this finished restore again, from its archive to its collection

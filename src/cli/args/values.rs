@@ -7,6 +7,8 @@ use std::num::NonZeroU32;
 use std::path::Path;
 use std::time::Duration;
 
+use jiff::Timestamp;
+
 use crate::cli::protect::matches_glob;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::storage::read_small_text;
@@ -29,6 +31,21 @@ pub fn positive_duration(text: &str) -> Result<Duration, String> {
         }
         time => Ok(time),
     }
+}
+
+/// A point in time: `2026-02-01`, `2026-02-01 10:30` (both in UTC), RFC 3339, or a duration before now.
+pub(crate) fn time(text: &str) -> Result<Timestamp, String> {
+    let text = text.trim();
+    let in_utc = || {
+        // The parser would ignore the name of a time zone.
+        let text = Some(text).filter(|text| !text.contains('['))?;
+        let civil: jiff::civil::DateTime = text.parse().ok()?;
+        jiff::tz::Offset::UTC.to_timestamp(civil).ok()
+    };
+    let ago = || Timestamp::now().checked_sub(duration(text).ok()?).ok();
+    text.parse().ok().or_else(in_utc).or_else(ago).ok_or_else(|| {
+        "not a time; hint: use a time in UTC such as \"2026-02-01 10:30\", one with an offset such as 2026-02-01T10:30+01:00, or an age such as 3d".to_owned()
+    })
 }
 
 /// A number of bytes: `256MB` (10^6), `256MiB` (2^20), `4096`.

@@ -3,12 +3,15 @@
 
 use std::path::{Path, PathBuf};
 
+use super::super::args::added::ChoiceFlags;
 use super::super::args::backups::destination;
 use super::super::args::restore::is_path;
+use super::super::args::values::expand_list;
 use super::Run;
-use crate::commands::{self, apart};
+use crate::commands::{self, ArchiveChoice, ChosenArchives, RestorePoint, Scope, apart};
 use crate::error::Result;
 use crate::journal::StateDir;
+use crate::storage::Destination;
 
 impl Run {
     /// The paths of archives, each named by its path or by its id at `from`.
@@ -33,16 +36,40 @@ impl Run {
         Ok(words.iter().filter_map(path).collect())
     }
 
-    /// The paths of the last complete archives of these collections at `from`; of all without names.
-    pub(super) async fn latest_archives(
+    /// The archives of these collections at `from`, or of all: those of `--run` or `--at`, or else the last complete ones.
+    pub(super) async fn choose_archives(
         &self,
         names: &[String],
         from: &str,
-    ) -> Result<Vec<String>> {
-        let (session, from, names) = (self.looking_session()?, destination(from)?, names.to_vec());
-        let found = apart(move || commands::latest_archives(&session, &from, &names)).await?;
-        let found = found.iter().map(|path| path.display().to_string());
-        Ok(found.collect())
+    ) -> Result<ChosenArchives> {
+        let args: ChoiceFlags = self.line.added()?;
+        let choice = ArchiveChoice {
+            replacements: self.replacements(&args.use_archive, Some(from)).await?,
+            point: match (args.run, args.at) {
+                (Some(id), _) => RestorePoint::Run(id),
+                (None, Some(time)) => RestorePoint::At(time),
+                (None, None) => RestorePoint::Latest,
+            },
+            scope: Scope {
+                collections: names.to_vec(),
+                cluster: args.cluster_label,
+            },
+            exclude: expand_list(&args.exclude)?,
+        };
+        let (session, from) = (self.looking_session()?, destination(from)?);
+        let chosen = apart(move || commands::choose_archives(&session, &from, &choice)).await;
+        chosen.map_err(|error| self.with_same_command(error))
+    }
+
+    /// The paths of the archives that `--use-archive` names.
+    pub(super) async fn replacements(
+        &self,
+        words: &[String],
+        from: Option<&str>,
+    ) -> Result<Vec<PathBuf>> {
+        let found = self.find_archives(words, from).await?;
+        let path = |word: &String| Ok(Destination::parse(word)?.path().to_owned());
+        found.iter().map(path).collect()
     }
 }
 

@@ -10,6 +10,7 @@ use crate::cli::run::{Done, Run, pipes};
 use crate::commands::{BlockedUntil, Inactive, Labels};
 use crate::error::Result;
 use crate::format::Codec;
+use crate::model::Selector;
 
 pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     let purpose = if args.block_writes {
@@ -64,8 +65,12 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         parallel_collections: args.parallel_collections,
         ..run.limits(&args.tuning, Limits::default())?
     });
-    let selector = serde_json::json!([args.names, args.all, args.exclude, args.with_references]);
-    request.selector = Some(selector.to_string());
+    request.selector = Some(Selector {
+        names: args.names.clone(),
+        all: args.all,
+        exclude: args.exclude.clone(),
+        with_references: args.with_references,
+    });
     let mut done = run.carry_out(&session, &ends, request).await?;
     if args.is_piped() {
         run.release(destination).await?;

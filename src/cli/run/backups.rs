@@ -3,16 +3,18 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::super::args::added::{CheckFlags, ListFlags, PruneFlags};
 use super::super::args::backups::{
     BackupsCheckArgs, BackupsCommand, BackupsLsArgs, BackupsPruneArgs, BackupsShowArgs, ScopeArgs,
     destination,
 };
+use super::super::args::values::expand_list;
 use super::super::numbers;
 use super::super::render::render_table;
-use super::{Done, GRACE, Run};
+use super::{Done, GRACE, Run, runs};
 use crate::commands::{
-    self, Archived, Fate, Freshness, PrunePlan, PruneRequest, PrunedArchives, Scope, Session,
-    Verdict, apart,
+    self, Archived, CheckedCollection, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope,
+    Session, Verdict, apart, minute,
 };
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -24,11 +26,18 @@ const MOST_NAMED: usize = 20;
 
 pub(super) async fn run(run: &Run, command: &BackupsCommand) -> Result<Done> {
     match command {
+        BackupsCommand::Ls(args) if is_about_runs(run)? => {
+            runs::list(run, destination(&args.scope.from)?, scope(&args.scope)).await
+        }
         BackupsCommand::Ls(args) => list(run, args).await,
         BackupsCommand::Show(args) => show(run, args).await,
         BackupsCommand::Check(args) => check(run, args).await,
         BackupsCommand::Prune(args) => prune(run, args).await,
     }
+}
+
+fn is_about_runs(run: &Run) -> Result<bool> {
+    run.line.added::<ListFlags>().map(|args| args.runs)
 }
 
 fn scope(args: &ScopeArgs) -> Scope {
@@ -97,11 +106,6 @@ fn cells(archived: &Archived, last: &str) -> Vec<String> {
         numbers::bytes(entry.size),
         last.to_owned(),
     ]
-}
-
-/// The time without seconds, such as 2026-02-01 10:30.
-fn minute(time: Timestamp) -> String {
-    time.strftime("%Y-%m-%d %H:%M").to_string()
 }
 
 fn holds(archived: &Archived) -> &str {
@@ -177,7 +181,9 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     let session = run.looking_session()?;
     let (from, now) = (destination(&args.scope.from)?, Timestamp::now());
     let (scope, age) = (scope(&args.scope), args.max_age);
-    let found = apart(move || commands::check_fresh(&session, &from, &scope, age, now)).await?;
+    let exclude = expand_list(&run.line.added::<CheckFlags>()?.exclude)?;
+    let check = move || commands::check_collections(&session, &from, &scope, &exclude, age, now);
+    let found = apart(check).await?;
     let rows = found.iter().map(|it| fresh_row(it, now)).collect();
     let heading = [
         "collection",
@@ -186,6 +192,7 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         "started",
         "age_seconds",
         "is_fresh",
+        "missed_by_run",
     ];
     if run.invocation.cli.output.json {
         run.print_rows("freshness", &heading, rows)?;
@@ -200,27 +207,30 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         ];
         run.screen.table(&render_table(&heading, rows, &[]))?;
     }
-    let stale: Vec<&Freshness> = found.iter().filter(|it| !it.is_fresh).collect();
+    let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
     let Some(first) = stale.first() else {
         return Ok(Done::default());
     };
-    let age = humantime::format_duration(args.max_age);
-    let message = match stale.len() {
-        1 => format!(
-            "`{}` has no complete archive from the last {age}",
-            first.collection
-        ),
-        count => format!(
-            "{count} collections have no complete archive from the last {age}, such as `{}`",
-            first.collection
-        ),
+    let (name, age) = (
+        &first.freshness.collection,
+        humantime::format_duration(args.max_age),
+    );
+    let mut message = match &first.missed_by {
+        Some(id) => {
+            format!("run {id} was to save `{name}`, and has left no complete archive of it")
+        }
+        None => format!("`{name}` has no complete archive from the last {age}"),
     };
+    if stale.len() > 1 {
+        message = format!("{} collections fail the check: {message}", stale.len());
+    }
     Err(Error::new(Kind::Difference, message).with_hint(
-        "look at the last backup; if a collection no longer exists, name the others, or move its archives away",
+        "look at the last backup; if a collection was deleted on purpose, pass --exclude, or delete its archives with `backups prune --retire`",
     ))
 }
 
-fn fresh_row(it: &Freshness, now: Timestamp) -> Vec<Value> {
+fn fresh_row(checked: &CheckedCollection, now: Timestamp) -> Vec<Value> {
+    let it = &checked.freshness;
     let entry = it.last.as_ref().map(|last| &last.entry);
     let age = entry.map(|entry| now.duration_since(entry.timestamp).as_secs());
     vec![
@@ -230,16 +240,19 @@ fn fresh_row(it: &Freshness, now: Timestamp) -> Vec<Value> {
         entry.map(|entry| entry.timestamp.to_string()).into(),
         age.into(),
         it.is_fresh.into(),
+        checked.missed_by.clone().into(),
     ]
 }
 
-fn fresh_cells(it: &Freshness, now: Timestamp) -> Vec<String> {
+fn fresh_cells(checked: &CheckedCollection, now: Timestamp) -> Vec<String> {
+    let it = &checked.freshness;
     let entry = it.last.as_ref().map(|last| &last.entry);
     let dash = || "-".to_owned();
     let age = entry.map(|entry| now.duration_since(entry.timestamp));
     let status = match (it.is_fresh, age) {
         (true, _) => "fresh",
         (false, None) => "missing",
+        (false, Some(_)) if checked.missed_by.is_some() => "not saved",
         (false, Some(age)) if age.is_negative() => "in the future",
         (false, Some(_)) => "too old",
     };
@@ -263,7 +276,7 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
         groups_of: Vec::new(),
         policy: args.policy(),
     };
-    let plan = planned(&session, &request).await?;
+    let plan = planned(&session, &request, run.line.added()?).await?;
     if args.dry_run {
         return show_fates(run, &plan);
     }
@@ -282,9 +295,14 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     Ok(Done::default())
 }
 
-async fn planned(session: &Session, request: &PruneRequest) -> Result<PrunePlan> {
+async fn planned(session: &Session, request: &PruneRequest, args: PruneFlags) -> Result<PrunePlan> {
     let (session, request) = (session.clone(), request.clone());
-    apart(move || commands::plan_prune(&session, &request, Timestamp::now())).await
+    let plan = if args.retire {
+        commands::plan_retirement
+    } else {
+        commands::plan_prune
+    };
+    apart(move || plan(&session, &request, Timestamp::now())).await
 }
 
 async fn pruned(

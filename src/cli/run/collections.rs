@@ -8,12 +8,12 @@ use super::super::args::added::DefinitionFlags;
 use super::super::args::collections::{ColCommand, CreateArgs, LsArgs, ShowArgs};
 use super::super::config::Purpose;
 use super::ends::{copy, diff, verify};
-use super::several::is_meant;
 use super::{Done, Run, backup, clear, restore};
 use crate::cli::render::render_plan;
 use crate::commands;
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
+use crate::model::is_meant;
 use crate::model::{CollectionName, Definition};
 
 pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {

@@ -247,6 +247,10 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
         return Err(Error::new(Kind::Usage, message)
             .with_hint("run `elysiactl col copy` again with --restart"));
     }
+    let replacements = run.replacements(&added.use_archive, None).await?;
+    if !replacements.is_empty() {
+        commands::use_other_archives(&session, &recorded.main.id, request, &replacements)?;
+    }
     request.limits = run.limits(&args.tuning, request.limits.clone())?;
     request.limits.resume_within = added.resume_within.unwrap_or(request.limits.resume_within);
     // The first command has not confirmed what a restart deletes.

@@ -19,6 +19,8 @@ mod replicas;
 mod request;
 mod restore;
 mod rows;
+mod runs;
+mod same_command;
 mod several;
 mod signals;
 mod surroundings;

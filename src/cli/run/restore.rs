@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
-use super::super::args::added::ColumnFlags;
+use super::super::args::added::{ChoiceFlags, ColumnFlags};
 use super::super::args::restore::RestoreArgs;
 use super::super::config::Purpose;
 use super::super::protect::refuse_protected;
@@ -13,8 +13,13 @@ use super::{Done, Run, jobs};
 use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::{Archive, ColumnOptions, Reading};
 use crate::commands::request::LeftOut;
-use crate::commands::{self, Reshape, RestoreOperation, Session};
+use crate::commands::{
+    self, Baseline, Reshape, RestoreOperation, SAME_COMMAND, Session, Shrinkage, apart, minute,
+    quoted,
+};
+use crate::count::counted;
 use crate::error::{Error, IoContext, Kind, Result};
+use crate::event::Plan;
 use crate::model::{CollectionName, Definition, Renames};
 use crate::storage::{hurried, read_small_text};
 use crate::weaviate::with_names;
@@ -25,7 +30,11 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         return jobs::retry_rejects(run, args, job).await;
     }
     if args.files != ["-"] {
-        return run_files(run, args).await;
+        let done = run_files(run, args).await.unwrap_or_else(Done::from);
+        return Ok(Done {
+            error: done.error.map(|error| run.with_same_command(error)),
+            ..done
+        });
     }
     run.with_input(async |file| {
         let args = RestoreArgs {
@@ -59,7 +68,16 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let columns = run.line.added::<ColumnFlags>()?.options()?;
     for file in &files {
         let file = &file.display().to_string();
-        match options(&session, args, &columns, file, &ends.main.protect) {
+        let found = options(&session, args, &columns, file, &ends.main.protect);
+        if let Err(error) = &found
+            && error.kind() == Kind::Difference
+            && let Some(hint) = commands::remedy_for_unreadable(&session, Path::new(file))
+        {
+            return Err(Error::new(error.kind(), error.message())
+                .with_kept("nothing was written")
+                .with_hint(hint));
+        }
+        match found {
             Ok((name, request)) => {
                 archived.push(name);
                 requests.push(request);
@@ -95,6 +113,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         let mut place = 0..;
         requests.retain(|_| place.next().is_none_or(|place| !places.contains(&place)));
     }
+    confirm_shrinkage(run, &session, args, &requests).await?;
     // The order in which the archives are named is no part of the job.
     commands::sort_by_path(&mut requests, |options| &options.archive)?;
     let mut request =
@@ -105,16 +124,93 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
 
 /// The same arguments with the paths of archives that are named in another way.
 async fn with_paths(run: &Run, args: &RestoreArgs) -> Result<RestoreArgs> {
-    let files = match &args.from {
-        Some(from) if args.latest => run.latest_archives(&args.files, from).await?,
-        from => run.find_archives(&args.files, from.as_deref()).await?,
+    let paths = match &args.from {
+        Some(from) if args.latest => run.choose_archives(&args.files, from).await?.paths,
+        from => named_paths(run, &args.files, from.as_deref()).await?,
     };
     let args = RestoreArgs {
-        files,
+        files: paths
+            .iter()
+            .map(|path| path.display().to_string())
+            .collect(),
         ..args.clone()
     };
     args.check_names()?;
     Ok(args)
+}
+
+/// The paths of archives that are named one by one.
+async fn named_paths(run: &Run, words: &[String], from: Option<&str>) -> Result<Vec<PathBuf>> {
+    let flags: ChoiceFlags = run.line.added()?;
+    if !flags.exclude.is_empty() || flags.cluster_label.is_some() {
+        let message = "--exclude and --cluster-label need --latest, --run or --at";
+        return Err(
+            Error::new(Kind::Usage, message).with_hint("name only the archives that you want")
+        );
+    }
+    let found = run.find_archives(words, from).await?;
+    let mut paths: Vec<PathBuf> = found.into_iter().map(PathBuf::from).collect();
+    let replacements = run.replacements(&flags.use_archive, from).await?;
+    if !replacements.is_empty() {
+        commands::replace_archives(
+            &run.looking_session()?,
+            paths.iter_mut().collect(),
+            &replacements,
+        )?;
+    }
+    Ok(paths)
+}
+
+/// Warns about archives that have lost most of their objects. `--run` and `--at` ask before they restore an empty one.
+async fn confirm_shrinkage(
+    run: &Run,
+    session: &Session,
+    args: &RestoreArgs,
+    requests: &[RestoreOptions],
+) -> Result<()> {
+    let is_ours = |it: &&RestoreOptions| it.opened.as_ref().is_some_and(Archive::is_ours);
+    let paths: Vec<PathBuf> = requests
+        .iter()
+        .filter(is_ours)
+        .map(|it| it.archive.clone())
+        .collect();
+    let looking = session.clone();
+    let look = move || {
+        Ok(commands::warn_of_shrinkage(
+            &looking,
+            &paths,
+            Baseline::LastWithObjects,
+        ))
+    };
+    let mut empty: Vec<Shrinkage> = apart(look).await?;
+    empty.retain(|it| it.later.object_count == 0);
+    let flags: ChoiceFlags = run.line.added()?;
+    let is_confirmed = args.force || args.dry_run || args.skip_data;
+    if empty.is_empty() || is_confirmed || flags.run.is_none() && flags.at.is_none() {
+        return Ok(());
+    }
+    let (mut plan, mut earlier_flags) = (Plan::new("restore empty archives"), String::new());
+    for Shrinkage { later, earlier } in &empty {
+        let count = counted(earlier.object_count, "object");
+        plan.words(
+            &later.collection,
+            format!("0 objects; {count} on {}", minute(earlier.timestamp)),
+        );
+        earlier_flags += &format!(" --use-archive {}", quoted(&earlier.file));
+    }
+    let question = format!(
+        "{} will be restored without objects.",
+        counted(empty.len() as u64, "collection")
+    );
+    let answer = run
+        .asker(session, false, &[])
+        .agree(&plan, question, "--force")
+        .await;
+    answer.map_err(|error| {
+        error.with_hint(format!(
+            "to take the last archives with objects, run `{SAME_COMMAND}{earlier_flags}`; pass --force to restore the empty ones"
+        ))
+    })
 }
 
 /// The name of the archived collection, and what is asked for.

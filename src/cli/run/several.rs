@@ -2,7 +2,7 @@
 
 use crate::commands::{self, Session};
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Definition, matches_glob};
+use crate::model::{CollectionName, Definition, is_meant, matches_glob};
 use crate::weaviate::Connection;
 
 /// The flags that select collections.
@@ -73,10 +73,4 @@ pub(super) async fn choose(
     }
     let existing = needs_list.then_some(there);
     Ok(ChosenCollections { names, existing })
-}
-
-/// The server capitalises the first letter of a name.
-pub(super) fn is_meant(pattern: &str, name: &str) -> bool {
-    let parsed = CollectionName::parse(pattern);
-    matches_glob(pattern, name) || parsed.is_ok_and(|parsed| parsed.as_str() == name)
 }

@@ -127,9 +127,14 @@ impl Labels {
     pub(super) fn write(&self, options: &mut Options, address: &str) {
         options.tags.clone_from(&self.tags);
         options.note.clone_from(&self.note);
-        options.cluster = match self.cluster.as_str() {
-            "" => address.to_owned(),
-            label => label.to_owned(),
-        };
+        options.cluster = self.cluster_at(address).to_owned();
+    }
+
+    /// What identifies the cluster at this address.
+    pub(in crate::commands) fn cluster_at<'a>(&'a self, address: &'a str) -> &'a str {
+        match self.cluster.as_str() {
+            "" => address,
+            label => label,
+        }
     }
 }

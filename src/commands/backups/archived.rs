@@ -1,10 +1,11 @@
 //! An archive at a destination, with the result of its last verification.
 
+use std::path::Path;
 use std::sync::Arc;
 
-use crate::archive::{Archive, Assurance, Contents, tenants_hash};
+use crate::archive::{Archive, Assurance, Contents, short_name, tenants_hash};
 use crate::catalog::{Entry, Verification};
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 use crate::weaviate::TenantStatus;
 
@@ -63,6 +64,35 @@ impl Archived {
             None => Status::Complete,
         }
     }
+}
+
+/// The entry of the archive with this path, which is in the root of `storage`.
+pub(in crate::commands) fn entry_at(storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let found = match Archived::open(storage, &name) {
+        Err(error) if error.kind() == Kind::NotFound => None,
+        found => found?,
+    };
+    found.ok_or_else(|| {
+        let message = format!("there is no archive `{}`", path.display());
+        Error::new(Kind::NotFound, message)
+    })
+}
+
+/// The start and the number in the name that a backup of this collection has given to its archive, such as
+/// `20260201_103000_2`; `None` for other names.
+pub(super) fn stamp_of<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
+    let rest = file
+        .strip_prefix(&short_name(collection))?
+        .strip_prefix('_')?;
+    let stamp = rest.split_once('_')?.1.split('.').next()?;
+    let is_number = |word: &str| word.parse::<u32>().is_ok();
+    (stamp.find('_') == Some(8) && stamp.split('_').all(is_number)).then_some(stamp)
+}
+
+/// How the name of an archive with this start spells it.
+pub(super) fn stamp(start: jiff::Timestamp) -> String {
+    start.strftime("%Y%m%d_%H%M%S").to_string()
 }
 
 /// The entry of one of our archives.

@@ -7,11 +7,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::archive::short_name;
 use crate::catalog::{self, Entry, Verification};
-use crate::commands::backups::archived::Archived;
+use crate::commands::backups::archived::{Archived, stamp, stamp_of};
 use crate::commands::backups::{Scope, open};
 use crate::commands::session::Session;
+use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, matches_glob, selected_by};
+use crate::model::{CollectionName, is_meant, matches_glob, selected_by};
 use crate::storage::Storage;
 
 /// The number of archives that are opened at the same time in a folder.
@@ -101,8 +102,36 @@ impl Listing {
         Ok(())
     }
 
+    /// Refuses a label or an address that no archive has.
+    pub(super) fn check_cluster(&self, cluster: Option<&str>) -> Result<()> {
+        let all = self.archives.iter().map(|it| it.entry.cluster.as_str());
+        let all: BTreeSet<&str> = all.collect();
+        let Some(cluster) = cluster.filter(|it| !all.is_empty() && !all.contains(it)) else {
+            return Ok(());
+        };
+        let message = format!("there is no archive of cluster `{cluster}`");
+        let hint = format!("there are archives of {}", some_of(&Vec::from_iter(all)));
+        Err(Error::new(Kind::NotFound, message).with_hint(hint))
+    }
+
+    /// Leaves out the collections that these names or patterns select.
+    pub(super) fn exclude(&mut self, patterns: &[String]) {
+        let is_kept = |name: &str| !patterns.iter().any(|pattern| is_meant(pattern, name));
+        self.archives.retain(|it| is_kept(&it.entry.collection));
+        self.unreadable
+            .retain(|(file, _)| file.rsplit_once("_full_").is_none_or(|it| is_kept(it.0)));
+    }
+
+    /// Leaves out the archives that were started at this time or later.
+    pub(super) fn keep_before(&mut self, time: jiff::Timestamp) {
+        self.archives.retain(|it| it.entry.timestamp < time);
+        let limit = stamp(time);
+        self.unreadable
+            .retain(|(file, _)| file.rsplit_once("_full_").is_none_or(|it| *it.1 < *limit));
+    }
+
     /// The collections that names or patterns select; all without any.
-    fn choose(&self, patterns: &[String]) -> Result<BTreeSet<String>> {
+    pub(super) fn choose(&self, patterns: &[String]) -> Result<BTreeSet<String>> {
         let all = self.archives.iter().map(|it| it.entry.collection.as_str());
         let all: BTreeSet<&str> = all.collect();
         let mut chosen = BTreeSet::new();
@@ -175,7 +204,7 @@ impl Listing {
     }
 
     /// The archive that a user names. Warns if a newer one was passed over.
-    fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
+    pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
         let entries: Vec<Entry> = self.archives.iter().map(|it| it.entry.clone()).collect();
         let good = self.archives.iter().filter(|it| it.status().is_good());
         let good: BTreeSet<&str> = good.map(|it| it.entry.file.as_str()).collect();
@@ -195,7 +224,32 @@ impl Listing {
                 newer.status().name()
             ));
         }
+        if wanted.starts_with("latest") && wanted != file {
+            self.check_newer_unreadable(session, &chosen.entry)?;
+        }
         Ok(chosen)
+    }
+
+    /// Warns if a newer archive is damaged so that it cannot be opened. Refuses if it may be intact, and only this run cannot
+    /// read it.
+    fn check_newer_unreadable(&self, session: &Session, chosen: &Entry) -> Result<()> {
+        let (file, start) = (&chosen.file, stamp(chosen.timestamp));
+        let own = stamp_of(file, &chosen.collection).unwrap_or(&start);
+        let is_newer = |name: &str| stamp_of(name, &chosen.collection).is_some_and(|it| it > own);
+        for (name, error) in self.unreadable.iter().filter(|it| is_newer(&it.0)) {
+            if error.kind() != Kind::Difference {
+                let older = format!(
+                    "to use the older `{file}`, name its id {0}, or pass --use-archive {0} with --latest",
+                    chosen.id
+                );
+                let hints: Vec<&str> = error.hint().into_iter().chain([older.as_str()]).collect();
+                return Err(Error::new(error.kind(), error.message()).with_hint(hints.join("; ")));
+            }
+            session.warn(&format!(
+                "`{file}` is used, because the newer `{name}` is damaged"
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -295,28 +349,6 @@ pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Arc
     listing.warn(session);
     let found = listing.find(session, wanted)?;
     Ok((found.clone(), storage.path(&found.entry.file)))
-}
-
-/// The paths of the last complete archives of the collections that names or patterns select, or of all. A collection
-/// without a complete archive is an error.
-pub fn latest_archives(session: &Session, from: &Path, names: &[String]) -> Result<Vec<PathBuf>> {
-    let storage = open(from, &session.context().policy)?;
-    let listing = Listing::read(&storage)?;
-    listing.warn(session);
-    listing.check_readable(names)?;
-    let chosen = listing.choose(names)?;
-    if chosen.is_empty() {
-        return Err(none_at(&*storage));
-    }
-    let find = |name: &String| {
-        let found = listing.find(session, &format!("latest:{name}"))?;
-        Ok(storage.path(&found.entry.file))
-    };
-    let found: Result<Vec<PathBuf>> = chosen.iter().map(find).collect();
-    found.map_err(|error| match (error.kind(), names.is_empty()) {
-        (Kind::NotFound, true) => error.with_hint("name the collections that you want"),
-        _ => error,
-    })
 }
 
 /// The error for a destination without archives.

@@ -4,11 +4,14 @@
 //! the catalogue file instead.
 
 mod archived;
+mod choice;
+mod earlier;
 mod fresh;
 pub(super) mod listing;
 mod prune;
 pub(super) mod reading;
 pub(super) mod record;
+mod runs;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,12 +20,22 @@ use crate::error::{Error, Kind, Result};
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 
+pub(super) use archived::entry_at;
 pub use archived::{Archived, Status};
-pub use fresh::{Freshness, check_fresh};
-pub use listing::{
-    Listing, find_archives, find_exactly, latest_archives, list_archives, show_archive,
+pub use choice::latest_archives;
+pub(super) use choice::use_archive;
+pub(crate) use choice::{
+    ArchiveChoice, ChosenArchives, RestorePoint, SAME_COMMAND, choose_archives, minute, quoted,
+    replace_archives,
 };
+pub(super) use earlier::next_older;
+pub(crate) use earlier::{Baseline, Shrinkage, warn_of_shrinkage};
+pub(crate) use fresh::{CheckedCollection, check_collections};
+pub use fresh::{Freshness, check_fresh};
+pub use listing::{Listing, find_archives, find_exactly, list_archives, show_archive};
+pub(crate) use prune::plan_retirement;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
+pub(crate) use runs::{ListedRun, Remains, list_runs};
 
 /// Which archives at a destination are meant.
 #[derive(Clone, Debug, Default)]

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal};
 use crate::commands::backups::archived::{Archived, Status};
 use crate::commands::backups::listing::{Listing, in_parallel};
+use crate::commands::backups::runs::prune_runs;
 use crate::commands::backups::{Scope, open};
 use crate::commands::session::Session;
 use crate::error::{IoContext as _, Result};
@@ -80,6 +81,24 @@ pub struct PrunedArchives {
 
 /// Decides what a prune at the time `now` would delete. Deletes nothing.
 pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> Result<PrunePlan> {
+    plan(session, request, Some(&request.policy), now)
+}
+
+/// Like [`plan_prune`], for collections that no longer exist: only what is renamed or in use is kept.
+pub(crate) fn plan_retirement(
+    session: &Session,
+    request: &PruneRequest,
+    now: Timestamp,
+) -> Result<PrunePlan> {
+    plan(session, request, None, now)
+}
+
+fn plan(
+    session: &Session,
+    request: &PruneRequest,
+    policy: Option<&Policy>,
+    now: Timestamp,
+) -> Result<PrunePlan> {
     let storage = open(&request.from, &session.context().policy)?;
     let mut listing = Listing::read(&storage)?;
     listing.warn(session);
@@ -103,7 +122,7 @@ pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> 
             session.warn(&format!("--keep-tag `{tag}` matches no archive"));
         }
     }
-    let verdicts = judge(session, &*storage, request, listing, now)?;
+    let verdicts = judge(session, &*storage, request, policy, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
     }
@@ -117,6 +136,7 @@ fn judge(
     session: &Session,
     storage: &dyn Storage,
     request: &PruneRequest,
+    policy: Option<&Policy>,
     Listing {
         archives, names, ..
     }: Listing,
@@ -133,14 +153,15 @@ fn judge(
         }
     }
     for places in groups.values() {
+        let Some(policy) = policy else { break };
         let group = places.iter().map(|at| candidate(&archives[*at]));
         let complete = places
             .iter()
             .map(|at| &archives[*at])
             .filter(|it| it.status().is_good());
         let policy = Policy {
-            last: archives_of_last_runs(request.policy.last, complete.rev().map(is_repeat)),
-            ..request.policy.clone()
+            last: archives_of_last_runs(policy.last, complete.rev().map(is_repeat)),
+            ..policy.clone()
         };
         let reasons = policy.reasons(&group.collect::<Vec<_>>());
         for (at, why) in places.iter().zip(reasons) {
@@ -281,6 +302,11 @@ pub fn prune(
         });
     }
     forget(session, &storage, &pruned.deleted);
+    if outcome.is_ok()
+        && let Err(error) = prune_runs(session, &*storage)
+    {
+        session.warn(&format!("the records of old runs are kept: {error}"));
+    }
     match (outcome, pruned.deleted.len()) {
         (Ok(()), _) => Ok(pruned),
         (Err(error), 0) => Err(error.with_kept("no archive was deleted")),

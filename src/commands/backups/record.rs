@@ -1,11 +1,14 @@
 //! Writes what `backups` reads later: the result of a verification, and the entry of a new archive.
 
+use std::path::Path;
+
 use jiff::Timestamp;
 
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, Verification};
 use crate::commands::backups::archived::entry;
 use crate::error::Result;
+use crate::storage::{self, hurried};
 
 /// Records the result of a verification beside one of our archives.
 pub(in crate::commands) fn verified(archive: &Archive, is_good: bool) -> Result<()> {
@@ -35,4 +38,18 @@ pub(in crate::commands) fn add(archive: &Archive) -> Result<()> {
         entries.retain(|entry| entry.file != new.file);
         entries.push(new.clone());
     })
+}
+
+/// Removes an archive that cannot be opened from the catalogue file, so that `backups ls` no longer shows it as good.
+pub(in crate::commands) fn unreadable(archive: &Path) {
+    let is_it = |entry: &Entry| archive.file_name() == Some(entry.file.as_ref());
+    let forget = || -> Result<()> {
+        let storage = storage::open(archive.parent().unwrap_or(Path::new("")), &hurried())?;
+        if !catalog::cached(&*storage)?.iter().any(is_it) {
+            return Ok(());
+        }
+        catalog::remember(&*storage, |entries| entries.retain(|entry| !is_it(entry)))
+    };
+    // It is only a cache, and a reader needs no permission to write.
+    let _ = forget();
 }

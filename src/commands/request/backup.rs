@@ -75,6 +75,15 @@ impl BackupOptions {
             keep_last: None,
         }
     }
+
+    /// True if less than the whole collection is asked for.
+    pub(crate) fn is_partial(&self) -> bool {
+        self.schema_only
+            || self.skip_vectors
+            || !self.tenants.is_empty()
+            || self.subset.selects_objects()
+            || !self.subset.properties.is_empty()
+    }
 }
 
 /// Until when a backup blocks writes.

@@ -20,7 +20,7 @@ use crate::commands::lookup;
 use crate::commands::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
-use crate::model::{CollectionName, IdSet};
+use crate::model::{CollectionName, IdSet, Selector};
 pub use backup::{BackupOptions, BlockedUntil, Labels};
 pub use clear::{ClearInactive, ClearMethod, ClearOptions};
 pub use copy::{BlockWrites, CopyOptions};
@@ -53,7 +53,7 @@ pub struct Request {
     pub(crate) work: Work,
     pub(crate) limits: Limits,
     /// How the collections were named. A pattern may match others when the same command runs again.
-    pub(crate) selector: Option<String>,
+    pub(crate) selector: Option<Selector>,
     /// True if the user has confirmed every deletion in advance.
     pub(crate) is_forced: bool,
     /// What was asked for and cannot be done. Every run of the request ends with these errors.
@@ -237,6 +237,14 @@ impl Request {
             caller: Value::Null,
             has_ids: false,
         }
+    }
+
+    /// True if its jobs form a run: there are several, or a pattern may match several.
+    pub(super) fn is_run(&self) -> bool {
+        let is_piped =
+            matches!(&self.work, Work::Backup(all) if all.iter().any(|it| it.delivery.is_some()));
+        let has_pattern = self.selector.as_ref().is_some_and(Selector::has_pattern);
+        self.work.members().len() > 1 || has_pattern && !is_piped
     }
 
     /// Writes this request with `work` in the place of its own. `save` writes a file durably.

@@ -10,7 +10,11 @@ use crate::commands::target::{Aliases, Made};
 use crate::commands::verify::stage::Verification;
 use crate::engine;
 use crate::error::Result;
+use crate::journal::Note;
 use crate::model::Tenant;
+
+/// True while the archive of a collection fails its check, so that nothing of it is written.
+pub(super) const DAMAGED: Note<bool> = Note::named("damaged archive");
 
 /// The stages before and after the objects are written.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +72,9 @@ pub(super) struct MemberFacts {
     pub deactivated: BTreeSet<Tenant>,
     verification: Option<Verification>,
     aliases: Option<Aliases>,
+    /// True while its tenants stay active for the references of a collection that has failed.
+    #[serde(default)]
+    pub is_kept_active: bool,
     /// True once the collection is handed over to the user.
     pub is_released: bool,
 }

@@ -18,7 +18,7 @@ use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::references::ReferenceSource;
 use crate::commands::session::Session;
 use crate::commands::target::{
-    Aliases, ConflictSink, ContentHasher, ExistingObjects, Target, Wording, refuse_conflict,
+    ConflictSink, ContentHasher, ExistingObjects, Target, Wording, refuse_conflict,
 };
 use crate::commands::verify::stage;
 use crate::commands::verify::stage::Verification;
@@ -30,7 +30,7 @@ use crate::job::{Job, Lane};
 use crate::model::{Renames, Tenant};
 use crate::pipe::Source;
 use crate::weaviate::{
-    Collection, CollectionSink, ReferenceSink, Requirements, TenantState, with_names,
+    Collection, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus, with_names,
 };
 
 /// One collection of a restore.
@@ -237,17 +237,36 @@ impl Member<'_> {
         compared.map_err(diff::of_target)
     }
 
-    /// Sets tenant states, automation flags and aliases after the data is written.
-    pub async fn settle(&self, facts: &MemberFacts) -> Result<Aliases> {
+    /// Sets tenant states, automation flags and aliases after the data is written. With `is_needed_later`, the tenants stay
+    /// active until a later run calls this again.
+    pub async fn settle(&self, facts: &mut MemberFacts, is_needed_later: bool) -> Result<()> {
+        let (target, mut tenants) = (&self.target, self.tenants(facts)?);
+        let stays_active =
+            is_needed_later && tenants.iter().any(|it| it.status == TenantStatus::Cold);
+        if stays_active {
+            tenants.clear();
+            self.session.warn(&format!(
+                "all tenants of `{}` stay active until the job is finished, because a collection that has failed refers to them",
+                target.name
+            ));
+        }
+        if facts.is_released {
+            target.guard.check().await?;
+            target.deactivate(facts.made()?, tenants).await?;
+            facts.is_kept_active = stays_active;
+            return target.remember_what_is_left().await;
+        }
         let aliases = match self.request.name {
             None if self.request.retry.is_none() => self.archive.aliases(),
             // The aliases belong to the collection with the old name.
             _ => &[],
         };
-        let tenants = self.tenants(facts)?;
-        self.target
+        let left = target
             .settle(facts.made()?, tenants, aliases, self.version)
-            .await
+            .await?;
+        facts.settle(left);
+        facts.is_kept_active = stays_active;
+        Ok(())
     }
 
     /// The tenants to create, with their final states.

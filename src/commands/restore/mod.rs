@@ -2,6 +2,7 @@
 
 mod already_done;
 mod cancel;
+mod damage;
 mod dry_run;
 mod earlier;
 mod facts;
@@ -43,6 +44,7 @@ use crate::model::{CollectionName, Renames};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Collection, Fitted, Role, version_numbers};
 pub(super) use cancel::cancel;
+pub(crate) use damage::{has_waiting_restore, remedy_for_unreadable, use_other_archives};
 use group::{Group, check_references};
 use member::Member;
 use plan::plan;
@@ -232,7 +234,9 @@ pub(super) fn restore<'a>(
                 operation = RestoreOperation::open(session, server, requests)?;
             }
         }
+        operation.adopt_waiting_job()?;
         let outcome = driver.drive(&mut operation).await;
+        let outcome = outcome.map_err(|error| operation.explain_damage(driver, error));
         if let Some(in_use) = &mut operation.in_use {
             // An unfinished job needs its archives again.
             in_use.is_kept = outcome.is_err() && may_continue(session, &operation.group.identity);
@@ -257,6 +261,10 @@ pub(crate) struct RestoreOperation<'a> {
     requests: Vec<RestoreOptions>,
     group: Group,
     in_use: Option<ArchivesInUse>,
+    /// The collections whose archives have failed their check in this run.
+    damaged: Vec<job::Member>,
+    /// True if the run has failed after it has finished some collections.
+    has_complete: bool,
 }
 
 impl<'a> RestoreOperation<'a> {
@@ -272,6 +280,8 @@ impl<'a> RestoreOperation<'a> {
             session,
             requests,
             in_use: None,
+            damaged: Vec::new(),
+            has_complete: false,
         })
     }
 
@@ -352,7 +362,8 @@ impl Operation for RestoreOperation<'_> {
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
         for planned in at_work(group) {
-            dry_run::dry_run(self.session, self.key(), planned, earlier).await?;
+            let shown = dry_run::dry_run(self.session, self.key(), planned, earlier).await;
+            shown.map_err(|error| error.of_member(planned.member))?;
         }
         check_references(self.session, group).await
     }
@@ -461,7 +472,9 @@ impl Operation for RestoreOperation<'_> {
             Ok(summary) => return verb.complete_report(&summary).map(|()| summary.into()),
             Err(error) => error,
         };
-        if verb.has_complete() {
+        self.damaged.clone_from(&verb.damaged.lock());
+        self.has_complete = verb.has_complete();
+        if self.has_complete {
             if let Err(failed) = verb.report_failure(&error) {
                 session.warn(&format!("the report is missing: {failed}"));
             }
@@ -517,5 +530,6 @@ fn verb<'a>(
         folder: folder.clone(),
         judged: Mutex::default(),
         finished: Mutex::default(),
+        damaged: Mutex::default(),
     })
 }

@@ -75,7 +75,8 @@ async fn cost(
         return Ok(None);
     }
     let precheck = planned.precheck(session);
-    let contents = precheck.contents(there).await?;
+    let contents = precheck.contents(there).await;
+    let contents = contents.map_err(|error| error.of_member(planned.member))?;
     let mut each = Vec::new();
     for (vector, module) in modules {
         let missing = contents

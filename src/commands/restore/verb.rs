@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::commands::restore::facts::{MemberFacts, RestoreFacts, Stage};
+use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts, Stage};
 use crate::commands::restore::member::Member;
 use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
@@ -27,6 +27,8 @@ pub(super) struct Restore<'a> {
     pub judged: Mutex<Vec<Value>>,
     /// The collections that are handed over to the user.
     pub finished: Mutex<Vec<Finished>>,
+    /// The collections whose archives have failed their check in this run.
+    pub damaged: Mutex<Vec<job::Member>>,
 }
 
 impl<'a> Restore<'a> {
@@ -64,6 +66,7 @@ impl<'a> Restore<'a> {
                 expected += facts.taken()?.expected;
             } else if !job.set_aside.contains_key(&member.number) {
                 let taken = member.inspect().await;
+                self.note_damage(member, taken.as_ref().err())?;
                 let taken = taken.map_err(|error| of(member, error))?;
                 expected += taken.expected;
                 all.push((member, facts, taken));
@@ -82,6 +85,29 @@ impl<'a> Restore<'a> {
             facts.create(taken, made.map_err(|error| of(member, error))?);
         }
         Ok(())
+    }
+
+    /// Records whether the check of an archive has found damage: the job may then take another archive.
+    fn note_damage(&self, member: &Member<'_>, error: Option<&Error>) -> Result<()> {
+        let note = DAMAGED.of_member(member.number);
+        let is_damaged = error.is_some_and(Error::can_be_salvaged);
+        if is_damaged {
+            self.damaged.lock().push(member.number);
+        }
+        if is_damaged || error.is_none() && note.is_in(&self.folder.state()?) {
+            self.folder
+                .update_state(|state| note.set(state, &is_damaged))?;
+        }
+        Ok(())
+    }
+
+    /// True if a collection that has failed refers to this one. Its references can only be written to active tenants.
+    fn is_needed_later(&self, member: &Member<'_>, job: &Job) -> bool {
+        let mut failed = self
+            .members
+            .iter()
+            .filter(|it| job.set_aside.contains_key(&it.number));
+        failed.any(|it| it.target.refers_to(&member.target.name))
     }
 
     /// Records the server's time before a merge. If its rejects are sent again, it tells which objects were changed since.
@@ -175,7 +201,12 @@ fn of(member: &Member<'_>, error: Error) -> Error {
     error.of_member(member.number)
 }
 
-async fn run_one(member: &Member<'_>, stage: Stage, facts: &mut MemberFacts) -> Result<()> {
+async fn run_one(
+    member: &Member<'_>,
+    stage: Stage,
+    facts: &mut MemberFacts,
+    is_needed_later: bool,
+) -> Result<()> {
     match stage {
         Stage::Create => {}
         Stage::CheckConflicts => member.refuse_conflicts(facts).await?,
@@ -187,7 +218,7 @@ async fn run_one(member: &Member<'_>, stage: Stage, facts: &mut MemberFacts) -> 
             facts.verify(member.verify(facts).await?);
         }
         Stage::Verify => {}
-        Stage::Settle => facts.settle(member.settle(facts).await?),
+        Stage::Settle => member.settle(facts, is_needed_later).await?,
         Stage::Release => {
             member.target.remember_what_is_left().await?;
             member.target.release()?;
@@ -246,10 +277,15 @@ impl Verb for Restore<'_> {
         }
         for (member, facts) in self.members.iter().zip(&mut facts.members) {
             // A later run may be the first to ask for the comparison. What was compared belongs to the user since.
-            let is_late = matches!(stage, Stage::Verify) && facts.verification().is_err();
+            let is_late = match stage {
+                Stage::Verify => facts.verification().is_err(),
+                Stage::Settle => facts.is_kept_active,
+                _ => false,
+            };
             let is_over = facts.is_released && !is_late;
             if !job.set_aside.contains_key(&member.number) && !is_over {
-                let outcome = run_one(member, stage, facts).await;
+                let outcome =
+                    run_one(member, stage, facts, self.is_needed_later(member, job)).await;
                 outcome.map_err(|error| of(member, error))?;
             }
         }

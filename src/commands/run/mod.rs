@@ -3,6 +3,7 @@
 mod confirmed;
 mod open;
 mod outcomes;
+mod recorder;
 mod retention;
 mod state;
 
@@ -13,6 +14,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::backup::{self, Follow};
+use super::backups::{Baseline, warn_of_shrinkage};
 use super::driver::Driver;
 use super::question::Confirm;
 use super::request::{BackupOptions, Request, Work};
@@ -25,6 +27,7 @@ use crate::retry::Policy;
 use open::Run;
 pub use outcomes::Outcomes;
 pub(crate) use outcomes::{combined_exit_code, is_resumable};
+use recorder::Recorder;
 pub(crate) use state::{RunState, RunStatus, is_verdict};
 
 /// Gives each of the jobs that run at the same time a reporter, by the number of its slot.
@@ -126,7 +129,7 @@ impl Caller {
         check(request)?;
         let run = match named {
             NamedBy::Run(run) => Some(Run::open(driver, server, Some(run)).await?),
-            _ if names.len() > 1 && !session.is_dry_run => {
+            _ if request.is_run() && !session.is_dry_run => {
                 Some(Run::open(driver, server, None).await?)
             }
             _ => None,
@@ -135,6 +138,17 @@ impl Caller {
             Some(run) => run.schedule(driver, outcomes)?.into(),
             None => (0..names.len()).collect(),
         };
+        let mut recorders = Vec::new();
+        for mut recorder in run.iter().flat_map(|run| Recorder::of(request, &run.state)) {
+            match recorder.start(session, outcomes) {
+                Ok(()) => recorders.push(recorder),
+                Err(error) => {
+                    outcomes.add(&*session.reporter, "backup", Err(error));
+                    waiting.clear();
+                    break;
+                }
+            }
+        }
         let slots = waiting
             .len()
             .min(request.limits.parallel_collections.get() as usize);
@@ -177,6 +191,15 @@ impl Caller {
             running.extend(waiting.pop_front().map(|number| start(slot, number)));
         }
         drop(running);
+        for recorder in recorders {
+            if let Err(error) = recorder.end(session, outcomes) {
+                outcomes.add(&*session.reporter, "backup", Err(error));
+            }
+        }
+        if matches!(request.work, Work::Backup(_)) && !is_resumable(outcomes.exit_code()) {
+            let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
+            warn_of_shrinkage(session, &archives.collect::<Vec<_>>(), Baseline::Previous);
+        }
         let marked = run
             .as_ref()
             .map_or(Ok(()), |run| retention::mark_repeats(session, &run.state));

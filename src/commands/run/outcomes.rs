@@ -12,7 +12,7 @@ use crate::event::{Event, Reporter};
 #[must_use = "a request may have failed"]
 pub struct Outcomes {
     finished: Vec<(String, Outcome)>,
-    failures: Vec<Kind>,
+    failures: Vec<(String, Kind)>,
     /// The last error, with its subject.
     pub(crate) error: Option<(String, Error)>,
     /// What `keep_last` has judged and deleted.
@@ -22,8 +22,14 @@ pub struct Outcomes {
 impl Outcomes {
     /// The exit code of the command line for this result.
     pub fn exit_code(&self) -> u8 {
-        let finished = self.finished().map(|(_, outcome)| outcome.exit_code);
-        combined_exit_code(finished.chain(self.failures.iter().map(|kind| kind.exit_code())))
+        combined_exit_code(self.exit_codes().map(|(_, code)| code))
+    }
+
+    /// The exit code of each subject that has ended.
+    pub(super) fn exit_codes(&self) -> impl Iterator<Item = (&str, u8)> {
+        let finished = self.finished().map(|(subject, it)| (subject, it.exit_code));
+        let failed = self.failures.iter();
+        finished.chain(failed.map(|(subject, kind)| (subject.as_str(), kind.exit_code())))
     }
 
     /// The jobs that have reached their end, each with its subject: the collection of a backup or a clear, or
@@ -44,7 +50,7 @@ impl Outcomes {
         match outcome {
             Ok(outcome) => self.finished.push((subject.to_owned(), outcome)),
             Err(error) => {
-                self.failures.push(error.kind());
+                self.failures.push((subject.to_owned(), error.kind()));
                 if let Some((failed, earlier)) = self.error.replace((subject.to_owned(), error)) {
                     reporter.event(&Event::Warning(&format!("`{failed}` failed: {earlier}")));
                 }
@@ -54,7 +60,7 @@ impl Outcomes {
 
     /// True if the user has stopped the command.
     pub(crate) fn is_interrupted(&self) -> bool {
-        self.failures.contains(&Kind::Interrupted)
+        self.failures.iter().any(|it| it.1 == Kind::Interrupted)
     }
 }
 

@@ -9,7 +9,7 @@ use crate::model::{CollectionName, Definition};
 
 impl Target<'_> {
     /// An unreadable definition was refused earlier.
-    fn refers_to(&self, name: &CollectionName) -> bool {
+    pub fn refers_to(&self, name: &CollectionName) -> bool {
         let mut properties = self.definition.references().into_iter().flatten();
         properties.any(|property| property.targets().contains(name))
     }

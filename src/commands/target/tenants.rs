@@ -127,7 +127,7 @@ impl Target<'_> {
     }
 
     /// Deactivates those of these tenants that are to be inactive, unless they were active before the job.
-    async fn deactivate(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
+    pub async fn deactivate(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
         tenants.retain(|tenant| tenant.status == TenantStatus::Cold);
         let was_active = |tenant: &TenantState| made.active.contains(&Tenant::named(&tenant.name));
         let (in_use, others): (Vec<_>, Vec<_>) = tenants.into_iter().partition(was_active);

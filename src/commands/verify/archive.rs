@@ -11,7 +11,11 @@ use crate::error::{Kind, Result};
 ///
 /// The result is recorded beside the archive. Blocks while it reads: call it from a thread that may block.
 pub fn verify(path: &Path) -> Result<Verdict> {
-    let archive = Archive::open(path)?;
+    let archive = Archive::open(path).inspect_err(|error| {
+        if error.kind() == Kind::Difference {
+            record::unreadable(path);
+        }
+    })?;
     let mut in_use = ArchivesInUse::of_comparison([&archive])?;
     let verdict = archive.verify();
     let is_good = match &verdict {

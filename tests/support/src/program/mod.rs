@@ -43,7 +43,7 @@ pub fn is_lasting(name: &str) -> bool {
         ".verified.json",
         ".backup_catalog.json",
     ];
-    ends.iter().any(|end| name.ends_with(end))
+    ends.iter().any(|end| name.ends_with(end)) || name.split('/').any(|it| it == ".runs")
 }
 
 /// A server, a folder, and the settings to run the program with both.

@@ -1,0 +1,91 @@
+//! `backups ls --runs`.
+
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+
+use crate::catalog::RunMember;
+use crate::cli::render::render_table;
+use crate::cli::run::{Done, Run};
+use crate::commands::{self, ListedRun, Remains, Scope, apart, minute};
+use crate::count::{grouped, some_of};
+use crate::error::Result;
+
+const HEADING: [&str; 8] = [
+    "run",
+    "started",
+    "selection",
+    "archives",
+    "objects",
+    "status",
+    "cluster",
+    "lacks",
+];
+
+pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done> {
+    let session = run.looking_session()?;
+    let all = apart(move || commands::list_runs(&session, &from, &scope)).await?;
+    if run.invocation.cli.output.json {
+        for listed in &all {
+            run.screen
+                .data_of("backup_run", String::new, members(listed))?;
+        }
+    } else {
+        run.screen
+            .table(&render_table(&HEADING, all.iter().map(cells), &[3, 4]))?;
+    }
+    Ok(Done::default())
+}
+
+fn cells(listed: &ListedRun) -> Vec<String> {
+    let ListedRun { record, remains } = listed;
+    let collections = || record.collections.iter().zip(remains);
+    let good = collections().filter(|(_, remains)| remains.is_good());
+    let objects: Vec<u64> = good
+        .filter_map(|(it, _)| Some(it.archive.as_ref()?.objects))
+        .collect();
+    let lack = |(member, remains): (&RunMember, &Remains)| match (remains, member.exit_code) {
+        (Remains::NotSaved, Some(code)) => format!("{} (exit code {code})", member.name),
+        _ => format!("{} ({})", member.name, remains.name()),
+    };
+    let lacks = collections().filter(|(_, remains)| !remains.is_good() && record.end.is_some());
+    let lacks: Vec<String> = lacks.map(lack).collect();
+    let part = if record.is_partial { " (a part)" } else { "" };
+    vec![
+        record.id.clone(),
+        minute(record.started),
+        format!("{}{part}", record.selector),
+        format!("{}/{}", objects.len(), remains.len()),
+        grouped(objects.iter().copied().fold(0, u64::saturating_add)),
+        listed.status().to_owned(),
+        record.cluster.clone(),
+        some_of(&lacks.iter().map(String::as_str).collect::<Vec<_>>()),
+    ]
+}
+
+fn members(listed: &ListedRun) -> Value {
+    let record = &listed.record;
+    let collection = |(member, remains): (&RunMember, &Remains)| {
+        let archive = member.archive.as_ref();
+        json!({
+            "collection": member.name,
+            "status": remains.name(),
+            "exit_code": member.exit_code,
+            "file": archive.map(|it| &it.file),
+            "checksum": archive.map(|it| &it.seal),
+            "objects": archive.map(|it| it.objects),
+        })
+    };
+    let collections = record.collections.iter().zip(&listed.remains);
+    json!({
+        "id": record.id,
+        "started": record.started.to_string(),
+        "ended": record.end.map(|it| it.time.to_string()),
+        "exit_code": record.end.map(|it| it.exit_code),
+        "cluster": record.cluster,
+        "selection": record.selector.to_string(),
+        "is_partial": record.is_partial,
+        "status": listed.status(),
+        "collections": collections.map(collection).collect::<Vec<_>>(),
+    })
+}

@@ -1,0 +1,58 @@
+//! Fills the typed command into hints that repeat it with more flags.
+
+use crate::cli::args::collections::ColCommand;
+use crate::cli::args::{Command, env_file};
+use crate::cli::run::Run;
+use crate::commands::{SAME_COMMAND, has_waiting_restore, quoted};
+use crate::error::Error;
+use crate::journal::StateDir;
+
+/// The flags whose values are never printed.
+const SECRETS: [&str; 2] = ["--api-key", "--ping-url"];
+
+impl Run {
+    /// The command gets --resume if there is a restore that it may finish.
+    pub(super) fn with_same_command(&self, error: Error) -> Error {
+        let typed = std::env::args_os().skip(1);
+        let mut words = without_secrets(typed.map(|word| word.to_string_lossy().into_owned()));
+        // The program has started itself again without this flag.
+        if let Some(path) = self.environment.get(env_file::USED) {
+            words.push(format!("--env-file {}", quoted(path)));
+        }
+        let is_decided = ["resume", "restart"]
+            .iter()
+            .any(|id| self.line.given(id).is_some());
+        if let Command::Col(ColCommand::Restore(_)) = self.invocation.cli.command
+            && !is_decided
+            && self
+                .state_dir()
+                .is_ok_and(|path| has_waiting_restore(&StateDir::look(&path)))
+        {
+            words.push("--resume".to_owned());
+        }
+        let command = format!("elysiactl {}", words.join(" "));
+        error.map_texts(|text| text.replace(SAME_COMMAND, &command))
+    }
+}
+
+/// The words, quoted for a shell, so that more flags can follow them.
+fn without_secrets(words: impl Iterator<Item = String>) -> Vec<String> {
+    let is_secret = |flag: &str, value: &str| {
+        let has_password = flag.ends_with("-url") && value.contains('@');
+        SECRETS.contains(&flag) || has_password || flag == "--header" && !value.contains("=@")
+    };
+    let (mut shown, mut last) = (Vec::new(), String::new());
+    for word in words.filter(|word| word != "--") {
+        shown.push(match word.split_once('=') {
+            _ if is_secret(&last, &word) => "<SECRET>".to_owned(),
+            Some((flag, value)) if is_secret(flag, value) => format!("{flag} <SECRET>"),
+            _ => quoted(&word),
+        });
+        last = if word.starts_with("--") && !word.contains('=') {
+            word
+        } else {
+            String::new()
+        };
+    }
+    shown
+}

@@ -1,0 +1,203 @@
+//! A damaged archive in a restore: it is marked, and the job continues with an older archive of its collection.
+//!
+//! Every archive is checked before its collection is created. So a job can take another archive for a collection whose
+//! check has failed, and keep what it has done for the others.
+
+use std::path::{Path, PathBuf};
+
+use crate::catalog::Entry;
+use crate::commands::backups::{SAME_COMMAND, minute, next_older, reading, record};
+use crate::commands::backups::{replace_archives, use_archive};
+use crate::commands::driver::Driver;
+use crate::commands::request::{Request, Work};
+use crate::commands::restore::RestoreOperation;
+use crate::commands::restore::facts::DAMAGED;
+use crate::commands::restore::group::Group;
+use crate::commands::session::{Session, Unfinished};
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::job::{Identity, JobId, Member};
+use crate::journal::{JobFolder, State, StateDir};
+
+/// Separates the archives in the identity of a job.
+const SEPARATOR: &str = ", ";
+
+/// True if the check of this collection's archive has failed, so that nothing of it was written.
+fn is_damaged(job: &State, member: Member) -> bool {
+    matches!(DAMAGED.of_member(member).of(job), Ok(Some(true)))
+}
+
+/// True if `wanted` has other archives than the job only where these are damaged.
+fn replaces_only_damaged(job: &State, wanted: &Identity) -> bool {
+    let old = job.spec.identity.archive_hash.split(SEPARATOR);
+    let mut pairs = (0..).zip(old.zip(wanted.archive_hash.split(SEPARATOR)));
+    pairs.all(|(member, (old, new))| old == new || is_damaged(job, member))
+}
+
+/// The unfinished restores that wait for another archive.
+fn waiting_jobs(state: &StateDir) -> Vec<State> {
+    let jobs = state.jobs().into_iter().flatten();
+    let waits = |job: &State| {
+        let mut members = (0..).zip(&job.spec.identity.collections);
+        !job.is_done && members.any(|(member, _)| is_damaged(job, member))
+    };
+    jobs.filter_map(|job| job.state.ok())
+        .filter(waits)
+        .collect()
+}
+
+/// True if an unfinished restore waits for another archive.
+pub(crate) fn has_waiting_restore(state: &StateDir) -> bool {
+    !waiting_jobs(state).is_empty()
+}
+
+/// Gives the job another identity, and frees the archives of the old one for `backups prune`.
+fn switch(folder: &JobFolder, identity: Identity, archives: &[&Path]) -> Result<()> {
+    let old = folder.state()?;
+    folder.update_state(|state| {
+        state.spec.identity = identity;
+        state.archives = archives.iter().map(|it| it.display().to_string()).collect();
+    })?;
+    // What is left keeps the archives for some days and does no other harm.
+    let _ = reading::forget(&old.spec.identity, old.archives.iter().map(Path::new));
+    Ok(())
+}
+
+/// `jobs resume --use-archive`: changes the request of an unfinished restore, and the job with it.
+pub(crate) fn use_other_archives(
+    session: &Session,
+    id: &JobId,
+    request: &mut Request,
+    replacements: &[PathBuf],
+) -> Result<()> {
+    let all = match &mut request.work {
+        Work::Restore(all) if all.iter().all(|it| it.retry.is_none()) => all,
+        _ => {
+            let message =
+                format!("job {id} is not a restore of archives; --use-archive does not apply");
+            return Err(Error::new(Kind::Usage, message));
+        }
+    };
+    let archives = all.iter_mut().map(|it| &mut it.archive).collect();
+    replace_archives(session, archives, replacements)?;
+    let folder = session.state.open_job(id)?;
+    let (job, mut identity) = (folder.state()?, Group::of(session, all)?.identity);
+    if !replaces_only_damaged(&job, &identity) {
+        if session.unfinished != Unfinished::Restart {
+            let message =
+                format!("job {id} may have written objects of the archive that is to be replaced");
+            return Err(Error::new(Kind::Mismatch, message)
+                .with_kept("nothing was changed")
+                .with_hint("pass --restart to start over with the other archive"));
+        }
+        // With the old checksums, nothing but a restart accepts the job.
+        identity.archive_hash = job.spec.identity.archive_hash;
+    }
+    let archives: Vec<&Path> = all.iter().map(|it| it.archive.as_path()).collect();
+    switch(&folder, identity, &archives)?;
+    request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))
+}
+
+impl RestoreOperation<'_> {
+    /// Lets a command with `--resume` continue the job that differs from it only in archives that were damaged.
+    pub(super) fn adopt_waiting_job(&self) -> Result<()> {
+        let (session, wanted) = (self.session, &self.group.identity);
+        if session.unfinished != Unfinished::Resume || session.is_dry_run {
+            return Ok(());
+        }
+        for job in waiting_jobs(&session.state) {
+            let identity = Identity {
+                source: wanted.source.clone(),
+                archive_hash: wanted.archive_hash.clone(),
+                ..job.spec.identity.clone()
+            };
+            if job.spec.identity.source == wanted.source
+                || job.address.as_deref() != Some(self.client.address())
+                || !identity.differences(wanted).is_empty()
+            {
+                continue;
+            }
+            let folder = session.state.open_job(&job.job)?;
+            if replaces_only_damaged(&folder.state()?, wanted)
+                && session.unfinished(wanted)?.is_none()
+            {
+                let archives: Vec<&Path> = self
+                    .requests
+                    .iter()
+                    .map(|it| it.archive.as_path())
+                    .collect();
+                return switch(&folder, identity, &archives);
+            }
+        }
+        Ok(())
+    }
+
+    /// Marks the archives that the restore has found damaged. If that is the `error`, adds the command that finishes the
+    /// restore from older ones.
+    pub(super) fn explain_damage(&self, driver: &Driver<'_>, error: Error) -> Error {
+        let (session, identity) = (self.session, &self.group.identity);
+        let jobs = session.state.jobs().into_iter().flatten();
+        let mut jobs = jobs.filter_map(|job| job.state.ok());
+        let job = jobs.find(|job| !job.is_done && job.spec.identity.is_about_the_same(identity));
+        let failed = error.member().or((!identity.is_group()).then_some(0));
+        let failed = failed.filter(|_| error.can_be_salvaged());
+        let is_found = |member| failed == Some(member) || self.damaged.contains(&member);
+        let (mut described, mut flags, mut is_written) = (Vec::new(), String::new(), false);
+        for (member, part) in (0..)
+            .zip(&self.group.parts)
+            .filter(|(member, _)| is_found(*member))
+        {
+            let path = part.archive.path();
+            if !session.is_dry_run
+                && let Err(failed) = record::verified(&part.archive, false)
+            {
+                session.warn(&format!(
+                    "cannot mark `{}` as damaged: {failed}",
+                    path.display()
+                ));
+            }
+            if let Some((older, path)) = next_older(session, &path) {
+                described.push(describe(&older));
+                flags += &use_archive(&path);
+                is_written |= job.as_ref().is_some_and(|job| !is_damaged(job, member));
+            }
+        }
+        if failed.is_none() || flags.is_empty() || self.is_retry() {
+            return error;
+        }
+        let described = described.join("; ");
+        let command = match &job {
+            // A restart would refuse the collections that belong to the user by now.
+            Some(_) if is_written && self.has_complete => {
+                let hint = error.hint().unwrap_or_default().to_owned();
+                return error.with_hint(format!("{hint}; there is an older archive: {described}"));
+            }
+            Some(job) if is_written => format!("elysiactl jobs resume {} --restart", job.job),
+            // A merge that has written nothing must be confirmed again.
+            Some(job) if !identity.merge || self.has_complete || driver.is_by_id => {
+                format!("elysiactl jobs resume {}", job.job)
+            }
+            _ => SAME_COMMAND.to_owned(),
+        };
+        error.with_hint(remedy(&described, &(command + &flags)))
+    }
+}
+
+/// The hint for a damaged archive that cannot even be opened, if there is an older one.
+pub(crate) fn remedy_for_unreadable(session: &Session, path: &Path) -> Option<String> {
+    if !session.is_dry_run {
+        record::unreadable(path);
+    }
+    let (older, path) = next_older(session, path)?;
+    let command = SAME_COMMAND.to_owned() + &use_archive(&path);
+    Some(remedy(&describe(&older), &command))
+}
+
+fn describe(older: &Entry) -> String {
+    let count = counted(older.object_count, "object");
+    format!("`{}` of {}, {count}", older.file, minute(older.timestamp))
+}
+
+fn remedy(older: &str, command: &str) -> String {
+    format!("to finish the restore from the next older archive ({older}), run `{command}`")
+}

@@ -1,0 +1,117 @@
+//! Records a run of backups at its destination, before its first job and after its last one.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use jiff::Timestamp;
+
+use crate::catalog::{RunEnd, RunMember, RunRecord};
+use crate::commands::backups::entry_at;
+use crate::commands::request::{BackupOptions, Request, Work};
+use crate::commands::run::outcomes::{Outcomes, is_resumable};
+use crate::commands::run::state::RunState;
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::model::Selector;
+use crate::storage::hurried;
+
+/// The record of a run at one destination.
+pub(super) struct Recorder<'a> {
+    /// Those of any of its collections.
+    options: &'a BackupOptions,
+    record: RunRecord,
+}
+
+impl<'a> Recorder<'a> {
+    /// One for each destination of a backup; none for other verbs, and for a pipe.
+    pub fn of(request: &'a Request, run: &RunState) -> Vec<Self> {
+        let Work::Backup(all) = &request.work else {
+            return Vec::new();
+        };
+        let selector = request.selector.clone().unwrap_or_else(|| Selector {
+            names: run.collections.clone(),
+            ..Selector::default()
+        });
+        let mut by_place: BTreeMap<(&Path, &str), Recorder<'a>> = BTreeMap::new();
+        for options in all.iter().filter(|it| it.delivery.is_none()) {
+            let place = (options.destination.as_path(), &*options.labels.cluster);
+            let cluster = options.labels.cluster_at(&run.address);
+            let record = || RunRecord::new(run.id.as_str(), run.started, cluster, selector.clone());
+            let Recorder { record, .. } = by_place.entry(place).or_insert_with(|| Recorder {
+                options,
+                record: record(),
+            });
+            record.is_partial |= options.is_partial();
+            record.collections.push(RunMember {
+                name: options.collection.to_string(),
+                exit_code: None,
+                archive: None,
+            });
+        }
+        by_place.into_values().collect()
+    }
+
+    /// Records which collections are meant, and the `outcomes` of those that a resumed run skips.
+    pub fn start(&mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
+        match self.save(session, outcomes) {
+            // Every job would wait for the destination in vain.
+            Err(error) if is_resumable(error.kind().exit_code()) => Err(error),
+            // The jobs tell better what is wrong with the destination, and the commit mark holds the whole record.
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes the commit mark. Fails only if the run would otherwise be a success.
+    pub fn end(mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
+        let exit_code = outcomes.exit_code();
+        self.record.end = Some(RunEnd {
+            time: Timestamp::now().max(self.record.started),
+            exit_code,
+        });
+        let mut session = session.clone();
+        if exit_code != 0 {
+            // The destination may be what has failed.
+            let limits = [session.policy.patience, hurried().patience];
+            session.policy.patience = limits.into_iter().flatten().min();
+        }
+        let Err(error) = self.save(&session, outcomes) else {
+            return Ok(());
+        };
+        let error = error.within(format_args!(
+            "cannot record the end of run {}",
+            self.record.id
+        ));
+        if exit_code == 0 {
+            return Err(error.with_kept("every archive is finished"));
+        }
+        if outcomes.finished().next().is_some() {
+            session.warn(error.message());
+        }
+        Ok(())
+    }
+
+    fn save(&mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
+        let storage = self.options.storage(session)?;
+        let archives = outcomes.finished();
+        let archives: BTreeMap<&str, &Path> = archives
+            .filter_map(|(name, outcome)| Some((name, outcome.archive.as_deref()?)))
+            .collect();
+        let exit_codes: BTreeMap<&str, u8> = outcomes.exit_codes().collect();
+        for member in &mut self.record.collections {
+            member.exit_code = exit_codes.get(member.name.as_str()).copied();
+            let path = archives.get(member.name.as_str());
+            let Some(path) = path.filter(|_| member.archive.is_none()) else {
+                continue;
+            };
+            match entry_at(&storage, path) {
+                Ok(entry) => member.archive = Some(entry.into()),
+                Err(error) if is_resumable(error.kind().exit_code()) => return Err(error),
+                Err(error) => session.warn(&format!(
+                    "run {} has no archive of `{}`: {error}",
+                    self.record.id, member.name
+                )),
+            }
+        }
+        self.record.save(&*storage)
+    }
+}

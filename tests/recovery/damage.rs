@@ -1,0 +1,151 @@
+//! A restore that finds damage is finished by the one command that it prints.
+
+use support::program::{Moment, World};
+
+use crate::shop::{
+    NIGHT, assert_says, column, contents, counts, damage, flip, follow_hint, lines, listed_runs,
+    new_machine, newest, plain, shop,
+};
+
+const RESTORE: &str = "col restore --from out --run latest --verify";
+
+fn after_two_nights(world: World) -> World {
+    world.run(NIGHT).with(0);
+    world.run(NIGHT).with(0);
+    world
+}
+
+fn statuses(world: &World, name: &str) -> String {
+    column(
+        &lines(world, &format!("backups ls {name} --from out"), "backup", 0),
+        "status",
+    )
+}
+
+#[test]
+fn the_printed_command_finishes_the_job_whichever_archives_are_damaged() {
+    for damaged in [&["Order"][..], &["Customer"], &["Note", "Order"]] {
+        let world = after_two_nights(shop());
+        damaged.iter().for_each(|name| damage(&world, name));
+        let new = new_machine(&world);
+        let failed = new.run(RESTORE).with(13);
+        for name in damaged {
+            assert_eq!(statuses(&world, name), "verified damaged");
+        }
+        assert_eq!(column(&listed_runs(&world), "status"), "complete damaged");
+        follow_hint(&new, &failed).with(0);
+        assert_eq!(contents(&new), contents(&world), "{damaged:?}");
+        assert_eq!((new.jobs().len(), new.unfinished()), (1, None));
+        assert_eq!(world.hidden("out"), [""; 0]);
+    }
+}
+
+#[test]
+fn the_same_command_with_resume_takes_the_older_archive_too() {
+    let world = after_two_nights(shop());
+    damage(&world, "Order");
+    for point in ["--latest", "--run latest"] {
+        let (new, words) = (
+            new_machine(&world),
+            format!("col restore --from out {point}"),
+        );
+        assert_says(
+            &new.run(&words).with(13),
+            "stay active until the job is finished",
+        );
+        match point {
+            "--latest" => new.run(&format!("{words} --resume")).with(0),
+            _ => follow_hint(&new, &new.run(&words).with(13)).with(0),
+        };
+        assert_eq!(contents(&new), contents(&world), "{point}");
+        let mark = format!(
+            "out/.{}.verified.json",
+            newest(&world, "Order").file_name().unwrap().display()
+        );
+        std::fs::remove_file(world.path().join(mark)).unwrap();
+    }
+}
+
+#[test]
+fn a_merge_is_finished_by_its_printed_command() {
+    let world = after_two_nights(plain(&["A"]));
+    let before = contents(&world);
+    damage(&world, "A");
+    let failed = world
+        .run("col restore A --from out --latest --merge --force")
+        .with(13);
+    follow_hint(&world, &failed).with(0);
+    assert_eq!((contents(&world), world.unfinished()), (before, None));
+}
+
+#[test]
+fn an_archive_that_cannot_be_opened_is_no_longer_listed_as_verified() {
+    let world = after_two_nights(plain(&["A", "B"]));
+    flip(&newest(&world, "B").join("manifest.json"));
+    assert_eq!(statuses(&world, "B"), "verified verified");
+    let by_path = format!(
+        "col restore {} {}",
+        newest(&world, "A").display(),
+        newest(&world, "B").display()
+    );
+    for words in [RESTORE, &by_path] {
+        let new = new_machine(&world);
+        let failed = new.run(words).with(13);
+        assert_eq!(statuses(&world, "B"), "verified");
+        follow_hint(&new, &failed).with(0);
+        assert_eq!(counts(&new), "A=10 B=10");
+    }
+    let ended = new_machine(&world)
+        .run("col restore --from out --latest")
+        .with(0);
+    assert_says(&ended, "is used, because the newer");
+}
+
+#[test]
+fn objects_of_two_archives_are_never_mixed() {
+    let world = plain(&["A"]);
+    world.run(NIGHT).with(0);
+    let older = newest(&world, "A");
+    world.store().fill("A", 20, 4, 2);
+    world.run(NIGHT).with(0);
+    let new = new_machine(&world);
+    let words = format!("{RESTORE} --batch-size 5 --workers 1");
+    new.run_killed(&words, 4, ("POST", "/v1/batch/objects"), Moment::Before);
+    let resume = format!("jobs resume {}", new.unfinished().unwrap());
+    new.run(&format!("{resume} --use-archive {}", older.display()))
+        .with(8);
+    damage(&world, "A");
+    let failed = new.run(&resume).with(13);
+    follow_hint(&new, &failed).with(15);
+    new.run(&resume).with(8);
+    new.run(&format!(
+        "{resume} --use-archive {} --restart --force",
+        older.display()
+    ))
+    .with(0);
+    assert_eq!(counts(&new), "A=10");
+}
+
+#[test]
+fn files_that_cannot_be_parts_are_ignored() {
+    let world = plain(&["A"]);
+    world.run(NIGHT).with(0);
+    let archive = newest(&world, "A");
+    let add = |name: &str| std::fs::write(archive.join("objects").join(name), "").unwrap();
+    // An object store lists the key `objects/` as `objects`.
+    for name in [
+        ".DS_Store",
+        "._part-00000-00000000.jsonl.zst",
+        "Thumbs.db",
+        "_SUCCESS",
+        "objects",
+    ] {
+        add(name);
+    }
+    new_machine(&world).run(RESTORE).with(0);
+    add("part-00007-00000000.jsonl.zst");
+    let refused = world
+        .run(&format!("col verify {}", archive.display()))
+        .with(13);
+    assert_says(&refused, "is not in the manifest");
+}

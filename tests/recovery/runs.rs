@@ -1,0 +1,187 @@
+//! What a run leaves at its destination, and what `backups ls`, `check` and `prune` make of it.
+
+use elysiactl::sandbox::Activity;
+use support::program::{Moment, World};
+
+use crate::shop::{
+    NIGHT, archives, assert_says, column, lines, listed_runs, new_machine, plain, shop,
+};
+
+const PAGE_OF_B: (&str, &str) = ("GET", "/v1/objects?class=B");
+const CHECK: &str = "backups check --from out";
+
+/// The names and contents of the files in `.runs`.
+fn run_files(world: &World) -> Vec<(String, String)> {
+    let read = |name: String| {
+        let text = std::fs::read_to_string(world.path().join("out/.runs").join(&name));
+        (name, text.unwrap())
+    };
+    world.archives("out/.runs").into_iter().map(read).collect()
+}
+
+#[test]
+fn a_run_has_the_same_id_in_the_state_folder_and_at_the_destination() {
+    let world = shop();
+    world.run(NIGHT).with(0);
+    let listed = listed_runs(&world);
+    assert_eq!(
+        column(&listed, "id"),
+        column(&lines(&world, "jobs ls", "run", 0), "run")
+    );
+    assert_eq!(column(&listed, "status"), "complete");
+    let members = listed[0]["collections"].as_array().unwrap();
+    assert_eq!(column(members, "file"), world.archives("out").join(" "));
+    world
+        .run(&format!("{NIGHT} --tenant west --exclude Note"))
+        .with(0);
+    assert!(
+        run_files(&world)
+            .iter()
+            .all(|(_, text)| !text.contains("west"))
+    );
+}
+
+#[test]
+fn a_collection_that_never_had_an_archive_fails_the_check() {
+    let world = shop();
+    world.run("col backup --all -o out").with(6);
+    let listed = listed_runs(&world);
+    assert_eq!(column(&listed, "status"), "incomplete");
+    assert_eq!(listed[0]["collections"][0]["exit_code"], 6);
+    let checked = lines(&world, CHECK, "freshness", 13);
+    assert_eq!(column(&checked, "collection"), "Customer Note Order");
+    assert_eq!(checked[0]["missed_by_run"], listed[0]["id"]);
+    world.run(&format!("{CHECK} --exclude Cust*,order")).with(0);
+    // An hourly backup of another collection hides nothing.
+    world
+        .run("col backup No* -o out --verify --keep-last 3")
+        .with(0);
+    world.run(CHECK).with(13);
+    world
+        .run("col backup Customer Order -o out --activate-tenants")
+        .with(0);
+    world.run(CHECK).with(0);
+}
+
+#[test]
+fn a_fresh_archive_does_not_excuse_the_last_run() {
+    let world = shop();
+    for name in ["Customer", "Order"] {
+        world.store().set_activity(name, "west", Activity::Hot);
+    }
+    world.run("col backup --all -o out").with(0);
+    world.store().set_activity("Order", "west", Activity::Cold);
+    world.run("col backup --all -o out").with(6);
+    let ended = world.run(CHECK).with(13);
+    assert_says(&ended, "was to save `Order`");
+    assert!(ended.stdout.contains("not saved"), "{ended:#?}");
+    world.run(&format!("{CHECK} Note Customer")).with(0);
+}
+
+#[test]
+fn a_run_at_work_passes_the_check_and_a_killed_one_does_not() {
+    let world = plain(&["A", "B"]);
+    let night = "col backup --all -o out --resume";
+    world.run(night).with(0);
+    let running = world.start_held(night, 1, PAGE_OF_B);
+    world.run(CHECK).with(0);
+    new_machine(&world).run(CHECK).with(0);
+    world.sandbox.faults().clear();
+    running.wait().with(0);
+    world.run_killed(night, 1, PAGE_OF_B, Moment::Before);
+    assert_eq!(
+        column(&listed_runs(&world), "status"),
+        "complete complete unfinished"
+    );
+    assert_says(&world.run(CHECK).with(13), "was to save `B`");
+    let before = run_files(&world);
+    world.run(night).with(0);
+    assert_eq!(
+        column(&listed_runs(&world), "status"),
+        "complete complete complete"
+    );
+    let after = run_files(&world);
+    assert!(
+        before.iter().all(|file| after.contains(file)),
+        "no file is written twice"
+    );
+    world.run(CHECK).with(0);
+}
+
+#[test]
+fn a_misspelled_name_is_forgotten_when_the_command_is_corrected() {
+    let world = plain(&["A", "B"]);
+    world.run("col backup A Bb -o out").with(10);
+    world.run(CHECK).with(13);
+    world.run("col backup A B -o out").with(0);
+    world.run(CHECK).with(0);
+}
+
+#[test]
+fn a_vanished_collection_is_reported_until_it_is_retired() {
+    let world = plain(&["A", "B"]);
+    world.run(NIGHT).with(0);
+    world.run("col rm B --force").with(0);
+    world.run(NIGHT).with(0);
+    assert_says(&world.run(CHECK).with(0), "`B` was not on the server");
+    world
+        .run("backups prune --from out --retire --force")
+        .with(2);
+    world.run("backups prune B --from out --retire").with(15);
+    world
+        .run("backups prune B --from out --retire --force")
+        .with(0);
+    assert_eq!(
+        column(&lines(&world, CHECK, "freshness", 0), "collection"),
+        "A"
+    );
+    assert_eq!(column(&listed_runs(&world), "status"), "thinned complete");
+}
+
+#[test]
+fn a_run_is_forgotten_with_its_last_archive() {
+    let world = plain(&["A", "B"]);
+    for _ in 0..3 {
+        world.run(&format!("{NIGHT} --keep-last 2")).with(0);
+    }
+    assert_eq!(column(&listed_runs(&world), "status"), "complete complete");
+    assert_eq!(run_files(&world).len(), 4);
+}
+
+#[test]
+fn an_emptied_collection_causes_a_warning_that_names_the_earlier_archive() {
+    let world = plain(&["A", "B"]);
+    assert!(!world.run(NIGHT).with(0).stderr.contains("shrunk"));
+    world.run("col clear A B --force").with(0);
+    world.store().fill("B", 5, 4, 1);
+    let warning = format!(
+        "holds 0 objects, and the earlier `{}` holds 10",
+        archives(&world, "A")[0]
+    );
+    let ended = world.run(NIGHT).with(0);
+    assert_says(&ended, &warning);
+    assert!(
+        !ended.stderr.contains("`B` has shrunk"),
+        "half is not under half"
+    );
+    assert!(!world.run(NIGHT).with(0).stderr.contains("shrunk"));
+    assert_says(&world.run(CHECK).with(0), &warning);
+    let restored = new_machine(&world).run("col restore --from out --latest");
+    assert_says(&restored.with(0), &warning);
+    world.run("col clear B --force").with(0);
+    world.store().fill("B", 2, 4, 1);
+    assert_says(&world.run("col backup B -o out").with(0), "`B` has shrunk");
+}
+
+#[test]
+fn a_damaged_record_is_ignored_with_a_warning() {
+    let world = plain(&["A", "B"]);
+    world.run(NIGHT).with(0);
+    let (end, _) = run_files(&world).pop().unwrap();
+    for name in [end.as_str(), ".DS_Store", "x_y.1.end.json"] {
+        std::fs::write(world.path().join("out/.runs").join(name), "{").unwrap();
+    }
+    assert_eq!(column(&listed_runs(&world), "status"), "unfinished");
+    let restored = new_machine(&world).run("col restore --from out --latest");
+    assert_says(&restored.with(0), &format!("{end}` is ignored"));
+}
