@@ -33,8 +33,8 @@ const NOT_RESUMED: &[(&str, &str)] = &[
     ("api-key target-api-key", "a secret; the resume asks for it"),
     ("state-dir", "the printed command has it"),
     (
-        "run at use-archive",
-        "they choose archives, whose paths the job records; see tests/recovery",
+        "run at use-archive exclude cluster-label",
+        "a restore chooses archives by them, whose paths the job records; see tests/recovery",
     ),
     ("retry-rejects", "needs an earlier job; see `rejects`"),
 ];

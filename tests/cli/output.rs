@@ -115,6 +115,7 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
         "col diff Article Other".to_owned(),
         "backups ls --from whole".to_owned(),
         "backups show latest --from whole".to_owned(),
+        "backups ls --runs --from both".to_owned(),
         "backups check --from whole".to_owned(),
         "backups prune --from whole --dry-run".to_owned(),
         "col ls".to_owned(),

@@ -125,27 +125,3 @@ fn objects_of_two_archives_are_never_mixed() {
     .with(0);
     assert_eq!(counts(&new), "A=10");
 }
-
-#[test]
-fn files_that_cannot_be_parts_are_ignored() {
-    let world = plain(&["A"]);
-    world.run(NIGHT).with(0);
-    let archive = newest(&world, "A");
-    let add = |name: &str| std::fs::write(archive.join("objects").join(name), "").unwrap();
-    // An object store lists the key `objects/` as `objects`.
-    for name in [
-        ".DS_Store",
-        "._part-00000-00000000.jsonl.zst",
-        "Thumbs.db",
-        "_SUCCESS",
-        "objects",
-    ] {
-        add(name);
-    }
-    new_machine(&world).run(RESTORE).with(0);
-    add("part-00007-00000000.jsonl.zst");
-    let refused = world
-        .run(&format!("col verify {}", archive.display()))
-        .with(13);
-    assert_says(&refused, "is not in the manifest");
-}

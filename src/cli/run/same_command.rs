@@ -7,9 +7,6 @@ use crate::commands::{SAME_COMMAND, has_waiting_restore, quoted};
 use crate::error::Error;
 use crate::journal::StateDir;
 
-/// The flags whose values are never printed.
-const SECRETS: [&str; 2] = ["--api-key", "--ping-url"];
-
 impl Run {
     /// The command gets --resume if there is a restore that it may finish.
     pub(super) fn with_same_command(&self, error: Error) -> Error {
@@ -39,7 +36,7 @@ impl Run {
 fn without_secrets(words: impl Iterator<Item = String>) -> Vec<String> {
     let is_secret = |flag: &str, value: &str| {
         let has_password = flag.ends_with("-url") && value.contains('@');
-        SECRETS.contains(&flag) || has_password || flag == "--header" && !value.contains("=@")
+        flag == "--ping-url" || has_password || flag == "--header" && !value.contains("=@")
     };
     let (mut shown, mut last) = (Vec::new(), String::new());
     for word in words.filter(|word| word != "--") {

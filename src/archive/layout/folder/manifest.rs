@@ -4,7 +4,7 @@
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::parts::{listed, may_be_part};
+use super::parts::listed;
 use crate::archive::header::{Header, mark};
 use crate::archive::layout::{Location, Sealed};
 use crate::archive::trailer::{self, Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
@@ -102,7 +102,7 @@ fn check_listing(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
             None => return Err(damaged(format!("`{path}` is missing"))),
         }
     }
-    match found.keys().find(|path| may_be_part(path)) {
+    match found.keys().next() {
         Some(path) => Err(damaged(format!("`{path}` is not in the manifest"))),
         None => Ok(()),
     }

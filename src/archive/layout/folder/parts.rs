@@ -100,15 +100,6 @@ pub(super) fn listed(at: &Location, folder: &str) -> Result<BTreeMap<String, u64
     Ok(files.into_iter().map(path).collect())
 }
 
-/// False for what other programs leave among the parts and no reader of parts takes for one: hidden files, `Thumbs.db`,
-/// or the empty key that stands for the folder in an object store.
-pub(super) fn may_be_part(path: &str) -> bool {
-    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-    let mut extensions = name.split('.').skip(1);
-    let has_objects = extensions.any(|it| matches!(it, "jsonl" | "json" | "ndjson" | "parquet"));
-    name != folder && !name.starts_with(['.', '_']) && (has_objects || name.starts_with("part-"))
-}
-
 /// Removes all files except those of `frames`.
 pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
     for path in listed(at, folder)?.into_keys() {

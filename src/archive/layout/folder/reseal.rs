@@ -2,7 +2,7 @@
 
 use super::manifest::{read_all, write_end};
 use super::part_format::PartFormat;
-use super::parts::{listed, may_be_part};
+use super::parts::listed;
 use crate::archive::header::{Contents, Header};
 use crate::archive::layout::{Location, Sealed};
 use crate::archive::trailer::{Ending, Frame, Hex, KeyText, Trailer};
@@ -20,8 +20,7 @@ pub(super) fn reseal(
     ending: &Ending,
 ) -> Result<Sealed> {
     let (mut tallies, mut frames) = (Tallies::default(), Vec::new());
-    let files = listed(at, format.folder())?.into_keys();
-    for path in files.filter(|path| may_be_part(path)) {
+    for path in listed(at, format.folder())?.into_keys() {
         let frame = read_part(format, at, &path, header, &mut tallies);
         frames.push(frame.map_err(|error| error.within(path))?);
     }
