@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `.backup_catalog.json` | the entries of all archives; only a cache |
 //! | `.NAME.verified.json` | when an archive was verified, and the result |
+//! | `.NAME.drilled.json` | when an archive was drilled, and the result |
 //! | `.readers/NAME/READER` | that a run reads an archive, which must not be deleted |
 //! | `.readers/NAME/prune-…` | that a prune is about to delete an archive, which must not be read |
 //! | `.runs/…` | which collections a run was to save, and its archives |
@@ -12,6 +13,7 @@
 //! This module opens no archives. Nothing here decides by the cache.
 
 mod cache;
+mod drill;
 mod entry;
 mod mark;
 mod readers;
@@ -21,6 +23,7 @@ mod runs;
 mod verification;
 
 pub use cache::{FILE, cached, remember};
+pub(crate) use drill::DrillMark;
 pub use entry::{Entry, Group, select};
 pub use mark::leftovers;
 pub use readers::{Reading, reader_of, used};

@@ -10,6 +10,7 @@ use crate::archive::Archive;
 use crate::commands::lookup;
 use crate::commands::obligations::definition;
 use crate::commands::permissions;
+use crate::commands::restore::drill::is_scratch;
 use crate::commands::target::bad_reference;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::{Event, Plan};
@@ -70,15 +71,16 @@ pub(crate) async fn list_details(
     Ok(rows)
 }
 
-/// The definitions of all collections of a server, by name. Nothing is counted.
+/// The definitions of all collections of a server, by name, without the scratch collections of drills. Nothing is counted.
 pub async fn definitions(session: &Session, connection: &Connection) -> Result<Vec<Definition>> {
     let client = Client::new(connection, Role::Source)?;
     lookup::version(session, &client).await?;
     permissions::warn_of_hidden_collections(session, &client).await?;
     let policy = session.context().policy;
-    policy
-        .run("list collections", || client.collections())
-        .await
+    let listed = policy.run("list collections", || client.collections());
+    let mut all = listed.await?;
+    all.retain(|it| !it.name().is_ok_and(|name| is_scratch(&name)));
+    Ok(all)
 }
 
 /// Adds the collections that `names` refer to, directly or through others, in the order in which they are found.

@@ -189,7 +189,7 @@ impl Earlier {
         let why = stopped.as_ref().map(|it| format!(": {}", it.message));
         let message = format!(
             "an earlier {} of {} is unfinished (job {job}){}",
-            self.state.spec.identity.kind,
+            self.state.spec.identity.noun(),
             describe(&self.state.spec.identity),
             why.unwrap_or_default()
         );

@@ -266,11 +266,16 @@ pub(crate) fn cancel<'a>(
             JobKind::Backup => backup::cancel(session, server, folder).await,
             JobKind::Restore => {
                 // A damaged request must not keep the job from being cancelled.
-                let archives =
-                    match Recorded::of_job(&session.state, &state).map(|it| it.request.work) {
-                        Ok(Work::Restore(all)) => all.into_iter().map(|it| it.archive).collect(),
-                        _ => Vec::new(),
-                    };
+                let archives = match Recorded::of_job(&session.state, &state)
+                    .map(|it| it.request.work)
+                {
+                    Ok(Work::Restore(all)) => all.into_iter().map(|it| it.archive).collect(),
+                    Ok(Work::Drill(all)) => all.into_iter().flat_map(|it| it.archives).collect(),
+                    _ => Vec::new(),
+                };
+                if state.spec.identity.is_drill() {
+                    return restore::drill::cancel(session, server, folder, &archives).await;
+                }
                 restore::cancel(session, server, folder, &archives, remove_target).await
             }
             JobKind::Clear => clear::cancel(session, server, folder).await,

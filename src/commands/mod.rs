@@ -43,7 +43,7 @@ mod versions;
 pub use backup::{kept_after, put_beside_archive};
 pub(crate) use backups::{
     ArchiveChoice, Baseline, CheckedCollection, ChosenArchives, ListedRun, Remains, RestorePoint,
-    SAME_COMMAND, Shrinkage, check_collections, choose_archives, list_runs, minute,
+    SAME_COMMAND, Shrinkage, check_collections, choose_archives, list_drills, list_runs, minute,
     plan_retirement, quoted, replace_archives, warn_of_shrinkage,
 };
 pub use backups::{
@@ -81,6 +81,7 @@ pub use released::{
 pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels, Retry};
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::{has_waiting_restore, remedy_for_unreadable, use_other_archives};
+pub(crate) use restore::drill::{DrillResult, drill_groups};
 pub(crate) use server::{Server, Servers};
 pub use session::{FIRST_LOOK, Outcome, Session, Unfinished};
 pub(crate) use session::{Running, apart};

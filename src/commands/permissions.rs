@@ -4,7 +4,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::weaviate::Client;
 
-/// A step of a job that changes something on the server.
+/// A step that a job takes with or after its first change on the server.
 #[derive(Clone, Copy)]
 pub(super) enum Step {
     CreateCollection,
@@ -13,6 +13,7 @@ pub(super) enum Step {
     WriteObjects,
     DeleteObjects,
     BlockWrites,
+    ListShards,
     CreateAlias,
     SwitchAlias,
 }
@@ -27,6 +28,7 @@ impl Step {
             Step::DeleteObjects => &["delete_data"],
             // Shards count as tenants.
             Step::BlockWrites => &["read_tenants", "update_tenants"],
+            Step::ListShards => &["read_tenants"],
             Step::CreateAlias => &["create_aliases"],
             Step::SwitchAlias => &["update_aliases"],
         }

@@ -159,7 +159,7 @@ impl Session {
         if self.is_dry_run {
             return Ok(None);
         }
-        let what = format!("the {} of {}", identity.kind, describe(identity));
+        let what = format!("the {} of {}", identity.noun(), describe(identity));
         let claim = self.state.claim(&identity.key(), &what);
         claim.map(Some)
     }
@@ -335,6 +335,7 @@ pub(super) fn is_forbidden(error: &Error) -> bool {
 pub(super) fn describe(identity: &Identity) -> String {
     match identity.kind {
         JobKind::Clear => format!("`{}`", identity.source),
+        _ if identity.is_drill() => format!("`{}` from `{}`", identity.target, identity.source),
         _ => format!("`{}` into `{}`", identity.source, identity.target),
     }
 }

@@ -154,6 +154,22 @@ impl Identity {
     /// The name of the setting of a job that selects objects by their ids.
     pub const IDS: &str = "ids";
 
+    /// The name of the setting of a restore that is a drill. Its source is a destination, and its target is the first
+    /// of its archived collections, to which it does not write.
+    pub(crate) const DRILL: &str = "drill";
+
+    pub(crate) fn is_drill(&self) -> bool {
+        self.setting(Identity::DRILL).is_some()
+    }
+
+    /// What people call the job.
+    pub(crate) fn noun(&self) -> String {
+        match self.is_drill() {
+            true => Identity::DRILL.to_owned(),
+            false => self.kind.to_string(),
+        }
+    }
+
     /// The value of one of the other settings.
     pub(crate) fn setting(&self, name: &str) -> Option<&str> {
         let found = self.settings.iter().find(|setting| setting.0 == name);
@@ -175,7 +191,8 @@ impl Identity {
 
     /// The names of the collections that a restore or a copy writes.
     pub fn targets(&self) -> impl Iterator<Item = &str> {
-        self.target.split(", ")
+        let is_drill = self.is_drill();
+        self.target.split(", ").filter(move |_| !is_drill)
     }
 
     /// True if both jobs have the same verb, source and target, whatever their settings. Only one such job may be

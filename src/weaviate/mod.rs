@@ -23,6 +23,7 @@ pub use api::calls::{Collection, Meta, TenantState, TenantStatus};
 pub(crate) use api::capabilities::{Capability, NEWEST_TESTED};
 pub use api::features::{Fitted, Loss, fit_to, version_numbers};
 pub use api::incarnation::{Incarnation, Recognise};
+pub(crate) use api::nearest::{Embedding, Nearest, index_distances};
 pub use api::properties::PropertyRules;
 pub use api::quantization::declining_quantization;
 pub use api::schema::{

@@ -118,6 +118,7 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
         "backups ls --runs --from both".to_owned(),
         "backups check --from whole".to_owned(),
         "backups prune --from whole --dry-run".to_owned(),
+        "backups drill --from whole --same-cluster".to_owned(),
         "col ls".to_owned(),
         "col show Article Other".to_owned(),
         "health".to_owned(),

@@ -30,6 +30,7 @@ COMMANDS = {
     "col copy --block-writes --switch-alias": "col copy Source Target --block-writes --switch-alias Current --drain 1ms",
     "col clear --method recreate": "col clear Source --force --method recreate",
     "col clear --method by-id": "col clear Source --force --method by-id",
+    "backups drill": "backups drill --from {archives} --same-cluster",
 }
 NAMES = ("Source", "Source2", "Target", "ELYSIACTL_*")
 

@@ -26,6 +26,7 @@ const GROUPS: &[(&str, &str, Augment)] = &[
     ("backups", "check", CheckFlags::augment_args),
     ("backups", "prune", PruneFlags::augment_args),
     ("jobs", "resume", JobsResumeFlags::augment_args),
+    ("backups", "check", DrillAgeFlags::augment_args),
     ("col", "backup", ReplicaFlags::augment_args),
     ("col", "restore", ReplicaFlags::augment_args),
     ("col", "clear", ReplicaFlags::augment_args),
@@ -139,6 +140,13 @@ pub(crate) struct CopyFlags {
     /// Copy a collection without tenants into this tenant of the target
     #[arg(long, value_name = "TENANT", conflicts_with_all = ["tenants", "shards"])]
     pub tenant_for_all: Option<String>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct DrillAgeFlags {
+    /// Also require that the last drill of each collection has passed, at most this long ago
+    #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
+    pub max_drill_age: Option<Duration>,
 }
 
 #[derive(Args, Clone, Debug, Default)]

@@ -184,7 +184,7 @@ impl BackupsCommand {
 }
 
 impl ScopeArgs {
-    fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand(&mut self) -> Result<()> {
         self.collections = values::expand_some(&self.collections, "collections")?;
         if self.collections.iter().any(|name| name.contains('/')) {
             let message = "a path or an address is not the name of a collection";

@@ -18,6 +18,7 @@ use crate::error::{Error, Kind};
 const COMMAND_LINE_ONLY: &[&str] = &[
     "force",
     "retire",
+    "same-cluster",
     "restart",
     "moved",
     "remove-target",

@@ -4,6 +4,7 @@
 //! usage error.
 
 pub(crate) mod added;
+pub(crate) mod added_commands;
 pub mod backup;
 pub mod backups;
 pub mod collections;
@@ -31,6 +32,7 @@ pub use environment::Environment;
 use super::exit::ExitCode;
 use crate::error::{Error, Kind};
 
+use added_commands::AddedCommand;
 use backups::BackupsCommand;
 use collections::ColCommand;
 use globals::{ConnectionArgs, OutputArgs};
@@ -79,7 +81,7 @@ pub enum Command {
     /// Back up, restore, copy, clear, compare and list collections
     #[command(subcommand, aliases = ["collection", "collections"], after_help = "Example:\n  elysiactl col ls")]
     Col(ColCommand),
-    /// List, check and delete archives
+    /// List, check, drill and delete archives
     #[command(
         subcommand,
         after_help = "Example:\n  elysiactl backups ls --from ./backups"
@@ -161,21 +163,30 @@ pub enum Refusal {
 
 /// The complete command.
 pub fn command() -> clap::Command {
-    help::arrange(globals::shorten(added::augment(Cli::command())))
+    let program = added::augment(added_commands::augment(Cli::command()));
+    help::arrange(globals::shorten(program))
 }
 
-/// Parses the words (the name of the program first) and adds flags from the environment.
+/// Parses the words (the name of the program first) and adds flags from the environment. Refuses a command that
+/// [`Command`] cannot express.
 pub fn parse(
     words: impl IntoIterator<Item = OsString>,
     environment: &Environment,
 ) -> Result<Invocation, Refusal> {
-    CommandLine::parse(words, environment).map(|line| line.invocation)
+    let line = CommandLine::parse(words, environment)?;
+    if line.added_command.is_some() {
+        let message = "only the program itself runs this command";
+        return Err(Refusal::Usage(Error::new(Kind::Usage, message)));
+    }
+    Ok(line.invocation)
 }
 
 /// A valid command line with all its flags, also the [`added`] ones.
 #[derive(Clone, Debug)]
 pub(crate) struct CommandLine {
     pub invocation: Invocation,
+    /// If this is set, the command of the invocation is only its stand-in.
+    pub added_command: Option<AddedCommand>,
     /// The flags of the innermost command.
     matches: ArgMatches,
 }
@@ -187,23 +198,27 @@ impl CommandLine {
     ) -> Result<Self, Refusal> {
         let words: Vec<OsString> = words.into_iter().collect();
         let layered = environment::parse(&command(), words, environment)?;
-        let mut cli = Cli::from_arg_matches(&layered.matches).map_err(|error| refusal(&error))?;
+        let (mut cli, mut added_command) =
+            structs_of(&layered.matches).map_err(|error| refusal(&error))?;
         let mut matches = layered.matches;
         while let Some((_, below)) = matches.remove_subcommand() {
             matches = below;
         }
-        if let Command::Col(ColCommand::Restore(args)) = &mut cli.command {
+        if let (None, Command::Col(ColCommand::Restore(args))) = (&added_command, &mut cli.command)
+        {
             // With these flags, too, the names are those of collections.
             args.latest |= matches.contains_id("run") || matches.contains_id("at");
         }
-        match &mut cli.command {
-            Command::Col(command) => command.expand().map_err(Refusal::Usage)?,
-            Command::Backups(command) => command.expand().map_err(Refusal::Usage)?,
+        match (&mut added_command, &mut cli.command) {
+            (Some(command), _) => command.expand().map_err(Refusal::Usage)?,
+            (_, Command::Col(command)) => command.expand().map_err(Refusal::Usage)?,
+            (_, Command::Backups(command)) => command.expand().map_err(Refusal::Usage)?,
             _ => {}
         }
         let variables = layered.variables;
         Ok(CommandLine {
             invocation: Invocation { cli, variables },
+            added_command,
             matches,
         })
     }
@@ -219,6 +234,18 @@ impl CommandLine {
         let is_given = self.matches.value_source(id) == Some(ValueSource::CommandLine);
         is_given.then(|| values.map(OsString::from).collect())
     }
+}
+
+fn structs_of(matches: &ArgMatches) -> Result<(Cli, Option<AddedCommand>), clap::Error> {
+    let Some(added) = AddedCommand::of(matches)? else {
+        return Ok((Cli::from_arg_matches(matches)?, None));
+    };
+    let cli = Cli {
+        command: added.stand_in()?,
+        connection: ConnectionArgs::from_arg_matches(matches)?,
+        output: OutputArgs::from_arg_matches(matches)?,
+    };
+    Ok((cli, Some(added)))
 }
 
 /// True if the words ask for JSON output, to report an invalid command line in the same way.

@@ -88,6 +88,8 @@ pub struct RunState {
     pub summary: Option<Summary>,
     /// True if the last plan of a clear deletes the collection itself.
     deletes_collection: bool,
+    /// True after the plan of a drill.
+    is_drill: bool,
     /// The rejected objects that were printed, in the words of the summary.
     shown_rejects: Vec<String>,
     began: Duration,
@@ -115,12 +117,14 @@ impl RunState {
                     tally: *kept,
                     is_resumed: *is_resumed,
                     deletes_collection: self.deletes_collection,
+                    is_drill: self.is_drill,
                     began: now,
                     ..RunState::default()
                 };
                 self.speed.record(now, self.done());
             }
             Event::Planned(plan) => {
+                self.is_drill |= plan.members.contains_key("scratch_collections");
                 if let Some(deletes) = plan.members.get("deletes_collection") {
                     self.deletes_collection = *deletes == true;
                 }
@@ -207,10 +211,12 @@ impl RunState {
         }
     }
 
-    /// What people call the job. To delete a collection is a job of the kind `clear`.
+    /// What people call the job. To delete a collection is a job of the kind `clear`, and a drill is a restore.
     pub(super) fn noun(&self, kind: JobKind) -> String {
         if kind == JobKind::Clear && self.deletes_collection {
             "deletion".to_owned()
+        } else if self.is_drill {
+            "drill".to_owned()
         } else {
             kind.to_string()
         }

@@ -11,6 +11,7 @@ use super::super::args::backups::{
 use super::super::args::values::expand_list;
 use super::super::numbers;
 use super::super::render::render_table;
+use super::drill::{self, Drills, RequiredDrills};
 use super::{Done, GRACE, Run, runs};
 use crate::commands::{
     self, Archived, CheckedCollection, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope,
@@ -52,7 +53,7 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     let from = destination(&args.scope.from)?;
     let scope = scope(&args.scope);
     let listing = apart(move || commands::list_archives(&session, &from, &scope)).await?;
-    let mut archives = listing.archives;
+    let (mut archives, drills) = (listing.archives, Drills(listing.drills));
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
     archives.retain(|archived| args.tags.is_empty() || is_tagged(archived));
     archives.retain(|it| {
@@ -62,8 +63,9 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     });
     if run.invocation.cli.output.json {
         for archived in &archives {
-            run.screen
-                .data_of("backup", String::new, members(archived))?;
+            let mut members = members(archived);
+            members["drill"] = drill::members(drills.of_archive(archived));
+            run.screen.data_of("backup", String::new, members)?;
         }
         return Ok(Done::default());
     }
@@ -73,10 +75,20 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         .flat_map(labels)
         .any(|label| !label.is_empty());
     let columns = if has_labels { 2 } else { 0 };
-    let heading = [&HEADING, &["tags", "note"][..columns]].concat();
-    let rows = archives
-        .iter()
-        .map(|it| [&cells(it, it.status().name()), &labels(it)[..columns]].concat());
+    let drilled = usize::from(archives.iter().any(|it| drills.of_archive(it).is_some()));
+    let heading = [
+        &HEADING,
+        &["drill"][..drilled],
+        &["tags", "note"][..columns],
+    ]
+    .concat();
+    let rows = archives.iter().map(|it| {
+        let (cells, drill) = (
+            cells(it, it.status().name()),
+            [drill::cell(drills.of_archive(it))],
+        );
+        [&cells, &drill[..drilled], &labels(it)[..columns]].concat()
+    });
     run.screen.table(&render_table(&heading, rows, &NUMBERS))?;
     Ok(Done::default())
 }
@@ -181,10 +193,12 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     let session = run.looking_session()?;
     let (from, now) = (destination(&args.scope.from)?, Timestamp::now());
     let (scope, age) = (scope(&args.scope), args.max_age);
+    let drills = RequiredDrills::read(run, &session, &from).await?;
     let exclude = expand_list(&run.line.added::<CheckFlags>()?.exclude)?;
     let check = move || commands::check_collections(&session, &from, &scope, &exclude, age, now);
     let found = apart(check).await?;
-    let rows = found.iter().map(|it| fresh_row(it, now)).collect();
+    let row = |it| [fresh_row(it, now), drills.values(it)].concat();
+    let rows = found.iter().map(row).collect();
     let heading = [
         "collection",
         "cluster",
@@ -195,9 +209,11 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         "missed_by_run",
     ];
     if run.invocation.cli.output.json {
-        run.print_rows("freshness", &heading, rows)?;
+        run.print_rows("freshness", &[&heading, drills.heading()].concat(), rows)?;
     } else {
-        let rows = found.iter().map(|it| fresh_cells(it, now));
+        let rows = found
+            .iter()
+            .map(|it| [fresh_cells(it, now), drills.cells(it)].concat());
         let heading = [
             "collection",
             "last complete archive",
@@ -205,11 +221,12 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
             "status",
             "cluster",
         ];
+        let heading = [&heading, drills.heading()].concat();
         run.screen.table(&render_table(&heading, rows, &[]))?;
     }
     let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
     let Some(first) = stale.first() else {
-        return Ok(Done::default());
+        return drills.check(&found, now).map(|()| Done::default());
     };
     let (name, age) = (
         &first.freshness.collection,

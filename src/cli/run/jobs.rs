@@ -113,7 +113,7 @@ fn row(listed: &Listed) -> Vec<String> {
     (row[0], row[3]) = (listed.id.to_string(), status);
     if let Ok(state) = &listed.state {
         let done = state.tally.accepted + state.tally.rejected;
-        row[1] = state.spec.identity.kind.to_string();
+        row[1] = state.spec.identity.noun();
         row[2] = state.collection().to_owned();
         row[4] = match state.total {
             Some(total) if !state.is_done => {

@@ -11,6 +11,7 @@ mod collections;
 mod completion;
 mod connect;
 mod connect_job;
+mod drill;
 mod ends;
 mod jobs;
 mod monitor;
@@ -35,6 +36,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use super::args::added_commands::AddedCommand;
 use super::args::job::{ResumeArgs, TuningArgs};
 use super::args::{self, Command, CommandLine, Environment, Invocation, Refusal, env_file};
 use super::config::Purpose;
@@ -212,6 +214,11 @@ impl Run {
     }
 
     async fn command(&self) -> Result<Done> {
+        if let Some(command) = &self.line.added_command {
+            return match command {
+                AddedCommand::Drill(args) => drill::run(self, args).await,
+            };
+        }
         match &self.invocation.cli.command {
             Command::Col(command) => collections::run(self, command).await,
             Command::Backups(command) => backups::run(self, command).await,

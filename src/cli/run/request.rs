@@ -134,12 +134,13 @@ impl Run {
         }))
     }
 
-    /// Says what retention has deleted, and returns the result of the command.
+    /// Says what retention has deleted and what drills have found, and returns the result of the command.
     pub(super) fn done(&self, outcomes: Outcomes) -> Result<Done> {
         for (plan, pruned) in &outcomes.pruned {
             self.show_needed(plan);
             self.show_pruned(pruned, plan.verdicts.len(), false)?;
         }
+        self.show_drilled(&outcomes.drilled)?;
         Ok(outcomes.into())
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::archive::short_name;
-use crate::catalog::{self, Entry, Verification};
+use crate::catalog::{self, DrillMark, Entry, Verification};
 use crate::commands::backups::archived::{Archived, stamp, stamp_of};
 use crate::commands::backups::{Scope, open};
 use crate::commands::session::Session;
@@ -30,6 +30,8 @@ pub struct Listing {
     pub unreadable: Vec<(String, Error)>,
     /// All names at the destination.
     pub(super) names: BTreeMap<String, u64>,
+    /// The drills, oldest first. Only [`list_archives`] reads them.
+    pub(crate) drills: Vec<DrillMark>,
 }
 
 impl Listing {
@@ -311,9 +313,15 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
         session.warn(&format!("the catalogue is not updated: {error}"));
     }
     listing.warn(session);
+    listing.drills = DrillMark::among(&*storage, listing.names.keys().map(String::as_str))?;
     listing.warn_if_empty(session, &*storage);
     listing.narrow(scope)?;
     Ok(listing)
+}
+
+/// The drills at a destination, oldest first.
+pub(crate) fn list_drills(session: &Session, from: &Path) -> Result<Vec<DrillMark>> {
+    DrillMark::all(&*open(from, &session.context().policy)?)
 }
 
 /// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.

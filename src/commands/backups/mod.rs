@@ -32,6 +32,7 @@ pub(super) use earlier::next_older;
 pub(crate) use earlier::{Baseline, Shrinkage, warn_of_shrinkage};
 pub(crate) use fresh::{CheckedCollection, check_collections};
 pub use fresh::{Freshness, check_fresh};
+pub(crate) use listing::list_drills;
 pub use listing::{Listing, find_archives, find_exactly, list_archives, show_archive};
 pub(crate) use prune::plan_retirement;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};

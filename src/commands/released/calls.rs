@@ -352,6 +352,9 @@ fn resume<'a>(session: &'a Session, job: &'a State, servers: &'a Servers) -> Run
             }
             Work::Restore(all) => restoring::restore(&driver, server, all).await,
             Work::Copy(all) => copying::copy(&driver, servers.source()?, server, all).await,
+            Work::Drill(all) => {
+                restoring::drill::drill(&driver, server, all.first().ok_or_else(empty)?).await
+            }
             Work::Clear(all) => {
                 clearing::clear(&driver, server, all.first().ok_or_else(empty)?, None).await
             }

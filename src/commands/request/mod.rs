@@ -7,6 +7,7 @@
 mod backup;
 mod clear;
 mod copy;
+mod drill;
 mod limits;
 mod restore;
 
@@ -24,6 +25,7 @@ use crate::model::{CollectionName, IdSet, Selector};
 pub use backup::{BackupOptions, BlockedUntil, Labels};
 pub use clear::{ClearInactive, ClearMethod, ClearOptions};
 pub use copy::{BlockWrites, CopyOptions};
+pub(crate) use drill::{DrillOptions, DrillSettings};
 pub use limits::Limits;
 pub use restore::{RestoreOptions, Retry};
 
@@ -44,6 +46,8 @@ pub(crate) enum Work {
     Copy(Vec<CopyOptions>),
     /// One job for each collection.
     Clear(Vec<ClearOptions>),
+    /// One job for each group of collections.
+    Drill(Vec<DrillOptions>),
 }
 
 /// A backup, a restore, a copy or a clear of one or more collections, with its limits.
@@ -117,7 +121,7 @@ impl Work {
     pub fn kind(&self) -> JobKind {
         match self {
             Work::Backup(_) => JobKind::Backup,
-            Work::Restore(_) => JobKind::Restore,
+            Work::Restore(_) | Work::Drill(_) => JobKind::Restore,
             Work::Copy(_) => JobKind::Copy,
             Work::Clear(_) => JobKind::Clear,
         }
@@ -128,6 +132,7 @@ impl Work {
         match self {
             Work::Backup(all) => all.iter().map(|it| &it.collection).collect(),
             Work::Clear(all) => all.iter().map(|it| &it.collection).collect(),
+            Work::Drill(all) => all.iter().map(|it| &it.collection).collect(),
             Work::Restore(_) | Work::Copy(_) => Vec::new(),
         }
     }
@@ -172,6 +177,7 @@ impl Work {
             Work::Clear(all) => {
                 needs.destroyed = all.iter().map(|it| it.collection.to_string()).collect();
             }
+            Work::Drill(_) => needs.main = Access::Write,
         }
         needs
     }
@@ -212,6 +218,7 @@ impl Work {
             Work::Restore(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
             Work::Copy(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
             Work::Clear(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
+            Work::Drill(_) => Vec::new(),
         }
     }
 
@@ -221,6 +228,10 @@ impl Work {
             Work::Restore(all) => all.iter_mut().map(|it| &mut it.archive).collect(),
             Work::Copy(_) => Vec::new(),
             Work::Clear(all) => all.iter_mut().flat_map(|it| &mut it.backup_to).collect(),
+            Work::Drill(all) => all
+                .iter_mut()
+                .flat_map(|it| it.archives.iter_mut().chain([&mut it.destination]))
+                .collect(),
         }
     }
 }

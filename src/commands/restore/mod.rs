@@ -3,6 +3,7 @@
 mod already_done;
 mod cancel;
 mod damage;
+pub(super) mod drill;
 mod dry_run;
 mod earlier;
 mod facts;

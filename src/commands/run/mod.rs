@@ -104,6 +104,17 @@ impl Caller {
                     .of_second_end(&request.limits.target_node_urls, is_same);
                 copy::copy(driver, &source, &target, all).await?
             }
+            Work::Drill(all) => {
+                let ran = self.run_members(driver, server, named, outcomes).await;
+                for group in all.iter().filter(|_| !session.is_dry_run) {
+                    let name = group.collection.as_str();
+                    if outcomes.finished().any(|(subject, _)| subject == name) {
+                        let results = restore::drill::results(session, group)?;
+                        outcomes.drilled.extend(results);
+                    }
+                }
+                return ran;
+            }
             Work::Backup(_) | Work::Clear(_) => {
                 return self.run_members(driver, server, named, outcomes).await;
             }
@@ -262,6 +273,7 @@ async fn run_member(driver: &Driver<'_>, server: &Server, number: usize) -> Resu
             backup::back_up(driver, server, &options, storage, follow).await
         }
         Work::Clear(all) => clear::clear(driver, server, &all[number], None).await,
+        Work::Drill(all) => restore::drill::drill(driver, server, &all[number]).await,
         Work::Restore(_) | Work::Copy(_) => {
             Err(Error::new(Kind::Failed, "the work is a single job"))
         }

@@ -161,6 +161,7 @@ impl<'a> Run<'a> {
             let still_holds = match &driver.request.work {
                 Work::Backup(all) => is_backed_up(session, &all[number], job)?,
                 Work::Clear(all) => is_cleared(driver, &all[number], job)?,
+                Work::Drill(_) => job.exit_code == Some(0),
                 Work::Restore(_) | Work::Copy(_) => false,
             };
             let Some(exit_code) = job.exit_code.filter(|_| still_holds) else {
@@ -179,6 +180,7 @@ impl<'a> Run<'a> {
                     Work::Backup(all) => {
                         archive_name(job).map(|name| all[number].destination.join(name))
                     }
+                    Work::Drill(_) => None,
                     _ => job.archives.first().map(Into::into),
                 },
                 ..Outcome::default()
@@ -247,6 +249,7 @@ fn archive_name(job: &State) -> Option<&str> {
 fn key(request: &Request, address: &str) -> Result<String> {
     let destination = match &request.work {
         Work::Backup(all) => all.first().map(|it| lookup::absolute(&it.destination)),
+        Work::Drill(all) => all.first().map(|it| lookup::absolute(&it.destination)),
         _ => None,
     };
     let names = request.selector.is_none().then(|| request.work.members());

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::backups::{PrunePlan, PrunedArchives};
+use crate::commands::restore::drill::DrillResult;
 use crate::commands::session::Outcome;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
@@ -17,6 +18,8 @@ pub struct Outcomes {
     pub(crate) error: Option<(String, Error)>,
     /// What `keep_last` has judged and deleted.
     pub(crate) pruned: Vec<(PrunePlan, PrunedArchives)>,
+    /// What the finished drills have found.
+    pub(crate) drilled: Vec<DrillResult>,
 }
 
 impl Outcomes {

@@ -1,4 +1,4 @@
-//! The GraphQL route: counts of classes and tenants, and reads with a cursor.
+//! The GraphQL route: counts of classes and tenants, reads with a cursor, and vector searches.
 
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
@@ -10,6 +10,7 @@ use crate::sandbox::rest::query::Field;
 use crate::sandbox::server::call::{Call, Shape};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::class::Class;
+use crate::sandbox::store::nearest::NearVector;
 
 const QUERY: Shape = Shape::object("models.GraphQLQuery");
 const QUERIES: Shape = Shape::list("models.GraphQLQueries");
@@ -195,8 +196,13 @@ fn read(
         .argument("after")
         .and_then(Value::as_str)
         .and_then(|text| Uuid::try_parse(text).ok());
-    let chosen = partition.objects.iter().filter(|(id, _)| {
-        after.is_none_or(|after| **id > after)
+    let objects = &partition.objects;
+    let ordered: Box<dyn Iterator<Item = _>> = match field.argument("nearVector") {
+        Some(near) => Box::new(near_vector(near).rank(class, objects).into_iter()),
+        None => Box::new(objects.iter().map(|(id, object)| (*id, object))),
+    };
+    let chosen = ordered.filter(|(id, _)| {
+        after.is_none_or(|after| *id > after)
             && ids.as_ref().is_none_or(|ids| ids.binary_search(id).is_ok())
     });
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
@@ -205,7 +211,7 @@ fn read(
         .and_then(Value::as_str)
         .unwrap_or("ONE");
     let shown = chosen.take(limit).map(|(id, object)| {
-        let is_consistent = call.store.is_consistent(&class.name, tenant, *id, level);
+        let is_consistent = call.store.is_consistent(&class.name, tenant, id, level);
         let additional = |asked: &Field| {
             let value = match asked.name.as_str() {
                 "id" => json!(id.to_string()),
@@ -227,4 +233,17 @@ fn read(
             .collect::<Map<String, Value>>()
     });
     shown.map(Value::Object).collect()
+}
+
+fn near_vector(argument: &Value) -> NearVector {
+    let vector = &argument["vector"];
+    let rows = match vector[0].is_array() {
+        true => vector.clone(),
+        false => json!([vector]),
+    };
+    let target = argument["targetVectors"][0].as_str().unwrap_or_default();
+    NearVector {
+        target: target.to_owned(),
+        rows: serde_json::from_value(rows).unwrap_or_default(),
+    }
 }

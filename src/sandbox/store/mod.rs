@@ -3,6 +3,7 @@
 pub(super) mod class;
 pub(super) mod cluster;
 pub(super) mod memory;
+pub(super) mod nearest;
 pub(super) mod object;
 pub(super) mod replicas;
 pub(super) mod sample;

@@ -19,6 +19,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
 const READ_ONLY: &str = "READONLY";
+const INDEXING: &str = "INDEXING";
 /// The number of shards that are changed in parallel.
 const AT_ONCE: usize = 8;
 
@@ -95,6 +96,16 @@ impl Client {
         let mut shards: Vec<ShardState> = listed.into_iter().map(ShardState::from).collect();
         shards.sort_by(|one, two| one.name.cmp(&two.name));
         Ok(shards)
+    }
+
+    /// True while a replica has vectors that are not in its index yet.
+    pub(crate) async fn is_indexing(&self, name: &CollectionName) -> Result<bool> {
+        let reply = self.get(&format!("schema/{name}/shards")).await?;
+        let listed: Vec<Listed> = self.parse("list shards", &reply)?;
+        Ok(listed.iter().any(|shard| {
+            let nodes = shard.per_node_status.iter().flat_map(BTreeMap::values);
+            nodes.chain(&shard.status).any(|status| status == INDEXING)
+        }))
     }
 
     /// Makes shards read-only, or ready again. Ignores shards that were deleted in the meantime.

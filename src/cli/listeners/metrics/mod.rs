@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::archive::Assurance;
+use crate::catalog::DrillMark;
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Ending, Listener, Slots};
 use crate::cli::output::Clock;
@@ -25,6 +26,9 @@ use crate::sync::Mutex;
 use numbers::{Labels, Numbers};
 use server::Server;
 use textfile::TextFile;
+
+/// The label `kind` of a drill.
+const DRILL: &str = "drill";
 
 /// A listener that counts.
 pub struct Metrics {
@@ -43,6 +47,8 @@ struct Collections {
     selected: usize,
     /// All collections of the server, if the run has listed them.
     existing: Option<Vec<CollectionName>>,
+    /// True if their jobs are drills, which have a result for each collection of their group.
+    are_drilled: bool,
 }
 
 impl Collections {
@@ -105,6 +111,7 @@ impl Metrics {
     /// Records the collections before their jobs start, because one that is refused has no job.
     pub(crate) fn expect(&self, work: &Work) -> Result<()> {
         self.collections.lock().selected = work.members().len();
+        self.collections.lock().are_drilled = matches!(work, Work::Drill(_));
         let Work::Backup(all) = work else {
             return Ok(());
         };
@@ -115,6 +122,16 @@ impl Metrics {
         }
         // A run that is killed every night never reaches its end.
         self.record(&mut Current::default())
+    }
+
+    /// Records the result of a drill. The file is written at the end of the run.
+    pub(crate) fn drilled(&self, mark: &DrillMark) {
+        let labels = numbers::of_kind(DRILL, &mark.collection);
+        self.numbers
+            .measured(&labels, mark.restore_seconds, mark.recall);
+        if mark.is_passed() {
+            self.numbers.succeeded(&labels, mark.time.as_second());
+        }
     }
 
     /// Records the success of the last job, and writes the file.
@@ -161,9 +178,12 @@ impl Reporter for Metrics {
                     let _ = self.record(current);
                 }
                 current.jobs += 1;
-                current.is_partial = false;
+                let is_drill = self.collections.lock().are_drilled;
+                current.is_partial = is_drill;
                 current.written.clear();
-                current.labels = numbers::of_job(job, *kind, subject);
+                let kind = kind.to_string();
+                let kind = if is_drill { DRILL } else { &kind };
+                current.labels = numbers::of_job(job, kind, subject);
                 self.numbers.count(&current.labels, kept);
             }
             Event::Partial => current.is_partial = true,

@@ -1,5 +1,6 @@
 //! The metrics with their names and labels. The names are part of the interface: dashboards and alerts use them.
 
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use prometheus_client::encoding::{prometheus_text, text};
@@ -22,6 +23,11 @@ const SUCCESS: &str = "elysiactl_last_success_timestamp_seconds";
 const UNPROVEN: &str = "elysiactl_last_unproven_timestamp_seconds";
 /// The time when a collection was first selected, which is read back, too.
 const FIRST_ATTEMPT: &str = "elysiactl_first_attempt_timestamp_seconds";
+/// What the last drill has measured, which is read back, too.
+const DRILL_SECONDS: &str = "elysiactl_drill_restore_seconds";
+const DRILL_RECALL: &str = "elysiactl_drill_recall_ratio";
+
+type Fractions = Family<Labels, Gauge<f64, AtomicU64>>;
 
 /// The upper limits of the buckets, in seconds.
 const BATCH_SECONDS: [f64; 12] = [
@@ -41,12 +47,14 @@ pub(super) struct Numbers {
     successes: Family<Labels, Gauge>,
     unproven: Family<Labels, Gauge>,
     first_attempts: Family<Labels, Gauge>,
+    drill_seconds: Fractions,
+    drill_recalls: Fractions,
     memory: Gauge,
     peak_memory: Gauge,
 }
 
 /// The labels of a job's counters.
-pub(super) fn of_job(job: &JobId, kind: JobKind, subject: &str) -> Labels {
+pub(super) fn of_job(job: &JobId, kind: &str, subject: &str) -> Labels {
     vec![
         ("job", job.to_string()),
         ("kind", kind.to_string()),
@@ -83,6 +91,8 @@ impl Numbers {
             successes: Family::default(),
             unproven: Family::default(),
             first_attempts: Family::default(),
+            drill_seconds: Family::default(),
+            drill_recalls: Family::default(),
             memory: Gauge::default(),
             peak_memory: Gauge::default(),
         };
@@ -136,6 +146,16 @@ impl Numbers {
             FIRST_ATTEMPT,
             "When a backup first selected a collection, in Unix time",
             self.first_attempts.clone(),
+        );
+        registry.register(
+            DRILL_SECONDS,
+            "Time that the last drill needed until the collection could be searched",
+            self.drill_seconds.clone(),
+        );
+        registry.register(
+            DRILL_RECALL,
+            "The lowest recall@10 among the vectors of a collection in its last drill",
+            self.drill_recalls.clone(),
         );
         registry.register(
             "elysiactl_memory_bytes",
@@ -203,6 +223,18 @@ impl Numbers {
         }
     }
 
+    /// Records what a drill has measured.
+    pub fn measured(&self, labels: &Labels, seconds: Option<f64>, recall: Option<f64>) {
+        for (family, value) in [
+            (&self.drill_seconds, seconds),
+            (&self.drill_recalls, recall),
+        ] {
+            if let Some(value) = value {
+                family.get_or_create(labels).set(value);
+            }
+        }
+    }
+
     /// Takes over the times in the text of an earlier run, except those of backups of deleted collections.
     pub fn keep_times(&self, text: &str, is_deleted: impl Fn(&str) -> bool) {
         for line in text.lines().filter_map(Sample::parse) {
@@ -212,11 +244,15 @@ impl Numbers {
                 self.unproven.remove(&labels);
                 self.first_attempts.remove(&labels);
             } else if line.metric == SUCCESS {
-                self.succeeded(&labels, line.value);
+                self.succeeded(&labels, line.value as i64);
             } else if line.metric == UNPROVEN {
-                self.was_unproven(&labels, line.value);
+                self.was_unproven(&labels, line.value as i64);
             } else if line.metric == FIRST_ATTEMPT {
-                self.attempted(&labels, line.value);
+                self.attempted(&labels, line.value as i64);
+            } else if line.metric == DRILL_SECONDS && self.drill_seconds.get(&labels).is_none() {
+                self.measured(&labels, Some(line.value), None);
+            } else if line.metric == DRILL_RECALL && self.drill_recalls.get(&labels).is_none() {
+                self.measured(&labels, None, Some(line.value));
             }
         }
     }
@@ -251,7 +287,7 @@ struct Sample<'a> {
     metric: &'a str,
     kind: &'a str,
     collection: &'a str,
-    value: i64,
+    value: f64,
 }
 
 impl<'a> Sample<'a> {

@@ -8,8 +8,8 @@ use uuid::Uuid;
 use crate::sandbox::grpc::calls::filters;
 use crate::sandbox::grpc::calls::picks::{Follow, Picks};
 use crate::sandbox::grpc::messages::calls::{
-    MetadataRequest, MetadataResult, PropertiesResult, RefPropertiesResult, SearchReply,
-    SearchRequest, SearchResult,
+    MetadataRequest, MetadataResult, NearVectorRequest, PropertiesResult, RefPropertiesResult,
+    SearchReply, SearchRequest, SearchResult,
 };
 use crate::sandbox::grpc::messages::objects::{MULTI, NamedBytes, SINGLE};
 use crate::sandbox::grpc::messages::values;
@@ -17,6 +17,7 @@ use crate::sandbox::rest::listing::{compare, is_unreadable, unreadable_text, wak
 use crate::sandbox::server::call::Call;
 use crate::sandbox::store::class::{Class, Objects};
 use crate::sandbox::store::memory::Data;
+use crate::sandbox::store::nearest::NearVector;
 use crate::sandbox::store::object::{NamedVector, Object};
 use crate::sandbox::store::ttl;
 use crate::sandbox::value::beacon::Target;
@@ -160,6 +161,10 @@ impl<'a> Page<'a> {
         offset: usize,
         limit: usize,
     ) -> Result<Vec<Found<'a>>, String> {
+        if let Some(near) = &request.near_vector {
+            let ranked = near_vector(near).rank(self.class, objects);
+            return Ok(ranked.into_iter().skip(offset).take(limit).collect());
+        }
         let from = cursor(request)?.map_or(Bound::Unbounded, Bound::Excluded);
         if request.filters.is_none() && request.sort_by.is_empty() {
             let rest = objects.range((from, Bound::Unbounded));
@@ -261,6 +266,24 @@ impl<'a> Page<'a> {
             .or_else(|| in_tenant(""))
             .map(|object| &**object)
     }
+}
+
+fn near_vector(request: &NearVectorRequest) -> NearVector {
+    let row = |bytes: &[u8]| {
+        let numbers = bytes.as_chunks::<4>().0.iter();
+        numbers.map(|it| f32::from_le_bytes(*it)).collect()
+    };
+    let given = request.vectors.first();
+    let bytes = given.map_or(&request.vector_bytes, |it| &it.vector_bytes);
+    let rows = match bytes.split_first_chunk() {
+        Some((length, rows)) if given.is_some_and(|it| it.kind == MULTI) => {
+            let length = usize::from(u16::from_le_bytes(*length)).max(1);
+            rows.chunks(length * 4).map(row).collect()
+        }
+        _ => vec![row(bytes)],
+    };
+    let target = request.target_vectors.first().cloned().unwrap_or_default();
+    NearVector { target, rows }
 }
 
 fn sorted(found: &mut [Found<'_>], name: &str, ascending: bool) {

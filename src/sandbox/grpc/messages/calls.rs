@@ -36,6 +36,18 @@ pub(in crate::sandbox::grpc) struct SearchRequest {
     pub(in crate::sandbox::grpc) sort_by: Vec<SortBy>,
     #[prost(message, optional, tag = "40")]
     pub(in crate::sandbox::grpc) filters: Option<Filters>,
+    #[prost(message, optional, tag = "43")]
+    pub(in crate::sandbox::grpc) near_vector: Option<NearVectorRequest>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::sandbox::grpc) struct NearVectorRequest {
+    #[prost(bytes = "vec", tag = "4")]
+    pub(in crate::sandbox::grpc) vector_bytes: Vec<u8>,
+    #[prost(string, repeated, tag = "5")]
+    pub(in crate::sandbox::grpc) target_vectors: Vec<String>,
+    #[prost(message, repeated, tag = "9")]
+    pub(in crate::sandbox::grpc) vectors: Vec<NamedBytes>,
 }
 
 #[derive(Clone, PartialEq, Message)]

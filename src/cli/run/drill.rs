@@ -1,0 +1,219 @@
+//! `backups drill`, and what the other commands show of it.
+
+use std::num::NonZeroU32;
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::api::{Limits, Request};
+use crate::catalog::DrillMark;
+use crate::cli::args::added::DrillAgeFlags;
+use crate::cli::args::added_commands::DrillArgs;
+use crate::cli::args::backups::destination;
+use crate::cli::config::Purpose;
+use crate::cli::numbers;
+use crate::cli::render::render_table;
+use crate::cli::run::request::Connections;
+use crate::cli::run::{Done, Run};
+use crate::commands::request::{DrillSettings, Work};
+use crate::commands::{self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session, apart};
+use crate::count::{grouped, some_of};
+use crate::error::{Error, Kind, Result};
+use crate::model::Selector;
+
+pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
+    let settings = DrillSettings {
+        min_recall: args.min_recall,
+        same_cluster: args.same_cluster,
+        skip_references: args.skip_references,
+        force_schema: args.force_schema,
+        replication_factor: args.replication_factor.map(NonZeroU32::get),
+    };
+    let (session, from) = (run.looking_session()?, destination(&args.scope.from)?);
+    let selector = Selector {
+        names: args.scope.collections.clone(),
+        all: args.scope.collections.is_empty(),
+        exclude: args.exclude.clone(),
+        with_references: !args.skip_references,
+    };
+    let (names, cluster) = (selector.names.clone(), args.scope.cluster_label.clone());
+    let exclude = args.exclude.clone();
+    let groups = apart(move || {
+        let latest = |collections, exclude| {
+            let cluster = cluster.clone();
+            let choice = ArchiveChoice {
+                scope: Scope {
+                    collections,
+                    cluster,
+                },
+                exclude,
+                ..ArchiveChoice::default()
+            };
+            commands::choose_archives(&session, &from, &choice).map(|chosen| chosen.paths)
+        };
+        let paths = latest(names, exclude)?;
+        commands::drill_groups(&session, &from, paths, &settings, |name| {
+            latest(vec![name.to_string()], Vec::new())
+        })
+    });
+    let work = Work::Drill(groups.await?);
+    let mut request = Request::new(work, run.limits(&args.tuning, Limits::default())?);
+    request.selector = Some(selector);
+    let ends = Connections::to(run.connect(Purpose::Write)?);
+    let session = run.session(&args.tuning, &args.resume)?;
+    run.carry_out(&session, &ends, request).await
+}
+
+impl Run {
+    /// Prints one row for each collection, and sets its metrics.
+    pub(super) fn show_drilled(&self, results: &[DrillResult]) -> Result<()> {
+        if let Some(metrics) = self.screen.metrics() {
+            results.iter().for_each(|it| metrics.drilled(&it.mark));
+        }
+        let output = &self.invocation.cli.output;
+        if output.json {
+            let print = |it: &DrillResult| self.screen.data_of("drill", String::new, line(it));
+            return results.iter().try_for_each(print);
+        }
+        if results.is_empty() || output.quiet && results.iter().all(|it| it.mark.is_passed()) {
+            return Ok(());
+        }
+        let heading = [
+            "collection",
+            "archive",
+            "objects",
+            "restore",
+            "recall@10",
+            "result",
+        ];
+        let rows = results.iter().map(cells);
+        self.screen.table(&render_table(&heading, rows, &[2, 3, 4]))
+    }
+}
+
+fn cells(DrillResult { mark, objects, .. }: &DrillResult) -> Vec<String> {
+    let took = mark.restore_seconds;
+    let took = took.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let dash = || "-".to_owned();
+    vec![
+        mark.collection.clone(),
+        mark.archive.clone(),
+        grouped(*objects),
+        took.map_or_else(dash, numbers::duration),
+        mark.recall.map_or_else(dash, |it| format!("{it:.3}")),
+        result(mark).to_owned(),
+    ]
+}
+
+fn line(result: &DrillResult) -> Value {
+    let vectors = result.vectors.iter().map(|it| {
+        json!({"name": it.vector, "distance": it.distance, "searches": it.searched.len(), "recall": it.recall})
+    });
+    let mut line = members(Some(&result.mark));
+    line["collection"] = result.mark.collection.as_str().into();
+    line["objects"] = result.objects.into();
+    line["vectors"] = vectors.collect();
+    line
+}
+
+fn result(mark: &DrillMark) -> &'static str {
+    match mark.exit_code {
+        0 => "passed",
+        3 => "incomplete",
+        _ => "failed",
+    }
+}
+
+/// A drill in the JSON of any command.
+pub(super) fn members(mark: Option<&DrillMark>) -> Value {
+    let members = |mark: &DrillMark| {
+        json!({
+            "archive": mark.archive,
+            "drilled": mark.time.to_string(),
+            "result": result(mark),
+            "restore_seconds": mark.restore_seconds,
+            "recall": mark.recall,
+        })
+    };
+    mark.map_or(Value::Null, members)
+}
+
+/// A drill in the table of another command, such as `passed 2026-02-01`.
+pub(super) fn cell(mark: Option<&DrillMark>) -> String {
+    let words = |it: &DrillMark| format!("{} {}", result(it), it.time.strftime("%Y-%m-%d"));
+    mark.map_or("-".to_owned(), words)
+}
+
+/// The drills at a destination, oldest first.
+#[derive(Default)]
+pub(super) struct Drills(pub Vec<DrillMark>);
+
+impl Drills {
+    pub fn of_archive(&self, Archived { entry, .. }: &Archived) -> Option<&DrillMark> {
+        let mut marks = self.0.iter();
+        marks.rfind(|it| it.archive == entry.file && it.seal == entry.seal)
+    }
+
+    fn last_of(&self, found: &CheckedCollection) -> Option<&DrillMark> {
+        let (mut marks, found) = (self.0.iter(), &found.freshness);
+        marks.rfind(|it| it.collection == found.collection && it.cluster == found.cluster)
+    }
+}
+
+/// What `--max-drill-age` adds to `backups check`: one column and one condition. Without the flag it adds nothing.
+pub(super) struct RequiredDrills {
+    max_age: Option<Duration>,
+    drills: Drills,
+}
+
+impl RequiredDrills {
+    pub async fn read(run: &Run, session: &Session, from: &Path) -> Result<Self> {
+        let args: DrillAgeFlags = run.line.added()?;
+        let (max_age, mut drills) = (args.max_drill_age, Drills::default());
+        if max_age.is_some() {
+            let (session, from) = (session.clone(), from.to_owned());
+            drills.0 = apart(move || commands::list_drills(&session, &from)).await?;
+        }
+        Ok(RequiredDrills { max_age, drills })
+    }
+
+    pub fn heading(&self) -> &'static [&'static str] {
+        self.max_age.map_or(&[], |_| &["drill"])
+    }
+
+    pub fn values(&self, found: &CheckedCollection) -> Vec<Value> {
+        Vec::from_iter(self.max_age.map(|_| members(self.drills.last_of(found))))
+    }
+
+    pub fn cells(&self, found: &CheckedCollection) -> Vec<String> {
+        Vec::from_iter(self.max_age.map(|_| cell(self.drills.last_of(found))))
+    }
+
+    /// Fails unless the last drill of every collection has passed, recently enough.
+    pub fn check(&self, all: &[CheckedCollection], now: Timestamp) -> Result<()> {
+        let Some(max_age) = self.max_age else {
+            return Ok(());
+        };
+        let fault = |found: &CheckedCollection| {
+            let why = match self.drills.last_of(found) {
+                None => "was never drilled".to_owned(),
+                Some(last) if !last.is_passed() => "has not passed its last drill".to_owned(),
+                Some(last) if now.duration_since(last.time).unsigned_abs() > max_age => {
+                    let max_age = humantime::format_duration(max_age);
+                    format!("has no drill from the last {max_age}")
+                }
+                Some(_) => return None,
+            };
+            Some(format!("`{}` {why}", found.freshness.collection))
+        };
+        let faults: Vec<String> = all.iter().filter_map(fault).collect();
+        if faults.is_empty() {
+            return Ok(());
+        }
+        let faults: Vec<&str> = faults.iter().map(String::as_str).collect();
+        Err(Error::new(Kind::Difference, some_of(&faults))
+            .with_hint("look at the last run of `backups drill`, or schedule one"))
+    }
+}

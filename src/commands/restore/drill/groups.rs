@@ -1,0 +1,65 @@
+//! Divides the archives of a drill into groups of collections that refer to each other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use crate::archive::Archive;
+use crate::commands::request::{DrillOptions, DrillSettings};
+use crate::commands::session::Session;
+use crate::error::{Kind, Result};
+use crate::event::Event;
+use crate::model::CollectionName;
+
+/// The archives of each group, by the names of their collections.
+type Group = BTreeMap<CollectionName, PathBuf>;
+
+/// One drill for each group among the archives at `paths`. `find` returns the archive of a collection that they refer to.
+/// Blocks while it opens the archives.
+pub(crate) fn drill_groups(
+    session: &Session,
+    destination: &Path,
+    mut paths: Vec<PathBuf>,
+    settings: &DrillSettings,
+    find: impl Fn(&CollectionName) -> Result<Vec<PathBuf>>,
+) -> Result<Vec<DrillOptions>> {
+    let policy = session.context().policy;
+    let (mut groups, mut links) = (Vec::<Group>::new(), Vec::new());
+    let mut known = BTreeSet::new();
+    while !paths.is_empty() {
+        for path in std::mem::take(&mut paths) {
+            let archive = Archive::open_by(&path, &policy)?;
+            let name = &archive.header().collection;
+            if !settings.skip_references {
+                let references = archive.last_definition().references()?;
+                let targets = references.iter().flat_map(|it| it.targets());
+                links.extend(targets.map(|target| (name.clone(), target.clone())));
+            }
+            known.insert(name.clone());
+            groups.push(Group::from([(name.clone(), path)]));
+        }
+        for (name, target) in links.iter().filter(|(_, it)| known.insert(it.clone())) {
+            match find(target) {
+                // The drill of its group is refused; the others go on.
+                Err(error) if error.kind() == Kind::NotFound => continue,
+                found => paths.extend(found?),
+            }
+            let note = format!("`{target}` is drilled, too, because `{name}` refers to it");
+            session.reporter.event(&Event::Note(&note));
+        }
+    }
+    for (name, target) in &links {
+        let is_linked = |it: &mut Group| it.contains_key(name) || it.contains_key(target);
+        let joined = groups.extract_if(.., is_linked).flatten().collect();
+        groups.push(joined);
+    }
+    groups.sort();
+    let options = |group: Group| {
+        Some(DrillOptions {
+            collection: group.keys().next()?.clone(),
+            destination: destination.to_owned(),
+            archives: group.into_values().collect(),
+            settings: settings.clone(),
+        })
+    };
+    Ok(groups.into_iter().filter_map(options).collect())
+}

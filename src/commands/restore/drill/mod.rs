@@ -1,0 +1,350 @@
+//! `backups drill`: a restore into scratch collections that are compared, searched and deleted.
+//!
+//! A drill is a job of the kind `restore`, with more stages. There is one for each group of collections that refer to
+//! each other. Its key is the destination and the group, not the archives, so next week's drill finds an unfinished
+//! one and deletes what it has left.
+
+mod groups;
+mod neighbours;
+mod recall;
+mod scratch;
+mod verb;
+
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use serde_json::json;
+
+use crate::archive::Archive;
+use crate::commands::driver::{Driver, Earlier, Fate, NewJob, Operation};
+use crate::commands::identity::{Marks, Same, Witness, ask, check_address};
+use crate::commands::key_merge::KeyStream as _;
+use crate::commands::lookup;
+use crate::commands::permissions::{self, Step};
+use crate::commands::reconcile::InOrder;
+use crate::commands::request::{DrillOptions, RestoreOptions, Work};
+use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_continue};
+use crate::commands::server::Server;
+use crate::commands::session::{Claimed, Outcome, Running, Session, Unfinished};
+use crate::commands::target::{Reshape, subject_of};
+use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
+use crate::job::{Identity, JobKind};
+use crate::journal::{Flag, JobFolder, Note, Obligation, State};
+use crate::model::CollectionName;
+use crate::pipe::Source as _;
+use crate::weaviate::{Collection, Role};
+pub(crate) use groups::drill_groups;
+pub(in crate::commands) use scratch::is_scratch;
+use verb::Drill;
+pub(crate) use verb::DrillResult;
+
+/// The seconds that earlier runs of the job have worked.
+const SPENT: Note<f64> = Note::named("seconds spent");
+/// The time from which [`SPENT`] is not counted yet.
+const SINCE: Note<Timestamp> = Note::named("working since");
+/// The results are recorded; only the deletion of the scratch collections is left.
+const RECORDED: Flag = Flag::named("results recorded");
+/// A run has ended early and has begun to delete the scratch collections.
+const ABANDONED: Flag = Flag::named("abandoned");
+/// The file in the job's folder with a [`DrillResult`] for each collection.
+const RESULTS: &str = "drill.json";
+/// The number of archived objects by which a collection with tenants is recognised.
+const WITNESSES: usize = 16;
+
+/// Drills one group.
+pub(in crate::commands) fn drill<'a>(
+    driver: &'a Driver<'a>,
+    server: &'a Server,
+    options: &'a DrillOptions,
+) -> Running<'a, Outcome> {
+    Box::pin(async move {
+        let session = driver.session;
+        let requests = options.archives.iter();
+        let requests = requests.map(|path| restore_options(session, options, path));
+        let mut restore =
+            RestoreOperation::open(session, server, requests.collect::<Result<_>>()?)?;
+        let (identity, key) = (&mut restore.group.identity, key(options)?);
+        (identity.source, identity.target) = (key.source, key.target);
+        let setting = (Identity::DRILL.to_owned(), "yes".to_owned());
+        identity.settings.push(setting);
+        let mut operation = DrillOperation { restore, options };
+        let outcome = driver.drive(&mut operation).await;
+        let RestoreOperation { group, in_use, .. } = &mut operation.restore;
+        if let Some(in_use) = in_use {
+            in_use.is_kept = outcome.is_err() && may_continue(session, &group.identity);
+        }
+        outcome
+    })
+}
+
+fn key(options: &DrillOptions) -> Result<Identity> {
+    let destination = lookup::absolute(&options.destination)?;
+    let collection = options.collection.as_str();
+    Ok(Identity::of(JobKind::Restore, &destination, collection))
+}
+
+/// A new name also means that no alias is created.
+fn restore_options(
+    session: &Session,
+    options: &DrillOptions,
+    path: &std::path::Path,
+) -> Result<RestoreOptions> {
+    let archive = Archive::open_by(path, &session.context().policy)?;
+    let (definition, settings) = (archive.last_definition(), &options.settings);
+    let without_ttl = json!({"objectTtlConfig": null});
+    let destination = lookup::absolute(&options.destination)?;
+    Ok(RestoreOptions {
+        name: Some(scratch::name(&destination, &archive.header().collection)?),
+        verify: true,
+        skip_references: settings.skip_references,
+        force_schema: settings.force_schema,
+        reshape: Reshape {
+            without_vectorizers: !definition.vectorizers()?.is_empty(),
+            patch: definition.has_ttl()?.then_some(without_ttl),
+            replication_factor: settings.replication_factor,
+            ..Reshape::default()
+        },
+        opened: Some(archive),
+        ..RestoreOptions::new(path)
+    })
+}
+
+/// The results of the last finished drill of a group.
+pub(in crate::commands) fn results(
+    session: &Session,
+    options: &DrillOptions,
+) -> Result<Vec<DrillResult>> {
+    let (key, mut all) = (key(options)?, Vec::new());
+    for listed in session.state.jobs()? {
+        let is_it = |job: &State| job.is_done && job.spec.identity.is_about_the_same(&key);
+        if listed.state.as_ref().is_ok_and(is_it)
+            && let Some(bytes) = session.state.read_about(&listed.id, RESULTS)?
+        {
+            all.extend(serde_json::from_slice::<Vec<DrillResult>>(&bytes).ok());
+        }
+    }
+    let last = all
+        .into_iter()
+        .max_by_key(|group| group.first().map(|it| it.mark.time));
+    Ok(last.unwrap_or_default())
+}
+
+/// Deletes the scratch collections of an unfinished drill, and then the job.
+pub(in crate::commands) async fn cancel(
+    session: &Session,
+    server: &Server,
+    folder: JobFolder,
+    archives: &[PathBuf],
+) -> Result<()> {
+    if !folder.obligations()?.is_empty() {
+        let client = server.client(Role::Target)?;
+        check_address(session, &folder.state()?, &client)?;
+        scratch::remove(session, &client, &folder).await?;
+    }
+    restore::cancel(session, server, folder, archives, false).await
+}
+
+struct DrillOperation<'a> {
+    restore: RestoreOperation<'a>,
+    options: &'a DrillOptions,
+}
+
+impl DrillOperation<'_> {
+    /// Shows the plan, and refuses a server or a key that cannot be used for a drill.
+    async fn check_drill(&self, group: &[ArchivePlan], earlier: Option<&Earlier>) -> Result<()> {
+        let (session, client) = (self.restore.session, &self.restore.client);
+        let scratch: Vec<&str> = group.iter().map(|it| it.name.as_str()).collect();
+        let mut plan = Plan::new(format!("drill `{}`", subject(group)));
+        plan.typed("scratch collections", scratch.join(", "), scratch.clone());
+        session.show_plan(&plan);
+        let is_allowed =
+            self.options.settings.same_cluster || earlier.is_some_and(Earlier::continues);
+        for planned in group {
+            let name = &planned.archive.header().collection;
+            if !is_allowed && is_own_cluster(session, planned).await? {
+                let message = format!(
+                    "the archive of `{name}` comes from the cluster at {}, and a drill needs the memory of the collection a second time",
+                    client.address()
+                );
+                return Err(Error::new(Kind::Usage, message)
+                    .with_kept("nothing was changed")
+                    .with_hint("name another server with --url, or pass --same-cluster"));
+            }
+            let references = planned.fitted.definition.references()?;
+            let mut targets = references.iter().flat_map(|it| it.targets());
+            if let Some(target) = targets.find(|it| !scratch.contains(&it.as_str())) {
+                let message = format!("`{name}` refers to `{target}`, which has no usable archive");
+                return Err(Error::new(Kind::Incompatible, message)
+                    .with_kept("nothing was changed")
+                    .with_hint(format!("back up `{target}`, or pass --skip-references")));
+            }
+            let steps = [Some(Step::DeleteCollection), Some(Step::ListShards)];
+            permissions::check(session, client, planned.name.as_str(), &steps).await?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a scratch collection that the earlier job has not left, unless the user starts over.
+    async fn free_name(&self, name: &CollectionName) -> Result<()> {
+        let (session, client) = (self.restore.session, &self.restore.client);
+        let policy = session.context().policy;
+        let there = policy.run("find the collection", || client.collection(name));
+        if matches!(there.await?, Collection::Missing) {
+            return Ok(());
+        }
+        if session.unfinished == Unfinished::Restart {
+            return scratch::delete(session, client, name).await;
+        }
+        let message = format!("the scratch collection `{name}` belongs to another drill");
+        Err(Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed")
+            .with_hint("if that drill no longer runs, pass --restart to delete the collection"))
+    }
+}
+
+impl Operation for DrillOperation<'_> {
+    type Plan = Vec<ArchivePlan>;
+
+    fn key(&self) -> &Identity {
+        self.restore.key()
+    }
+
+    fn check_addresses(&self, job: &State) -> Result<()> {
+        self.restore.check_addresses(job)
+    }
+
+    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+        let state = &earlier.state;
+        let is_outdated = state.spec.identity != *self.key();
+        if earlier.continues() && (is_outdated || ABANDONED.is_in(state)) {
+            earlier.fate = starts_over(state);
+        }
+        let spent = seconds_spent(state, state.updated.parse().ok())?;
+        let noted = earlier.folder.update_state(|state| {
+            SPENT.set(state, &spent);
+            SINCE.set(state, &Timestamp::now());
+        });
+        noted.map(drop)
+    }
+
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
+        self.restore.plan(earlier).await
+    }
+
+    async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
+        self.check_drill(group, earlier).await?;
+        self.restore.dry_run(group, earlier).await
+    }
+
+    async fn check(&mut self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
+        self.check_drill(group, earlier).await?;
+        self.restore.check(group, earlier).await
+    }
+
+    async fn recognise(&self, group: &Vec<ArchivePlan>, earlier: &Earlier) -> Result<Fate> {
+        if RECORDED.is_in(&earlier.state) {
+            return Ok(Fate::Continues);
+        }
+        match self.restore.recognise(group, earlier).await {
+            // Nobody needs what is in a scratch collection, so a doubt only costs time.
+            Err(error) if matches!(error.kind(), Kind::Mismatch | Kind::TargetRefused) => {
+                Ok(starts_over(&earlier.state))
+            }
+            fate => fate,
+        }
+    }
+
+    async fn make_room(
+        &self,
+        group: &mut Vec<ArchivePlan>,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Obligation>> {
+        if let Some(earlier) = earlier {
+            earlier.folder.update_state(|state| ABANDONED.set(state))?;
+            scratch::remove(self.restore.session, &self.restore.client, &earlier.folder).await?;
+        }
+        for planned in &*group {
+            self.free_name(&planned.name).await?;
+        }
+        Ok(Vec::new())
+    }
+
+    fn work(&self) -> Work {
+        Work::Drill(vec![self.options.clone()])
+    }
+
+    async fn begin(&self, group: &mut Vec<ArchivePlan>, new: NewJob<'_>) -> Result<Claimed> {
+        self.restore.begin(group, new).await
+    }
+
+    async fn run(&mut self, group: Vec<ArchivePlan>, claimed: Claimed) -> Result<Outcome> {
+        let (session, client) = (self.restore.session, &self.restore.client);
+        for planned in &group {
+            scratch::claim(client, &claimed.folder, &planned.name)?;
+        }
+        let now = Timestamp::now();
+        claimed
+            .folder
+            .update_state(|state| SINCE.set(state, &now))?;
+        let subject = subject(&group);
+        let drill = Drill {
+            session,
+            client: client.clone(),
+            min_recall: self.options.settings.min_recall,
+            restore: restore::verb(session, group, &claimed)?,
+        };
+        match session.run(&drill, claimed, &subject).await {
+            Ok(summary) => drill.complete_report(&summary).map(|()| summary.into()),
+            Err(error) => Err(drill.abandon(error).await),
+        }
+    }
+}
+
+fn subject(group: &[ArchivePlan]) -> String {
+    let names = group
+        .iter()
+        .map(|it| it.archive.header().collection.as_str());
+    subject_of(&names.collect::<Vec<_>>())
+}
+
+fn starts_over(job: &State) -> Fate {
+    let why = format!("job {} cannot continue; the drill starts over", job.job);
+    Fate::Replaced(Some(why))
+}
+
+/// The seconds that the job has worked, if its last run has worked until `until`.
+fn seconds_spent(job: &State, until: Option<Timestamp>) -> Result<f64> {
+    let last_run = SINCE.of(job)?.zip(until);
+    let last_run = last_run.map_or(0.0, |(since, until)| {
+        until.duration_since(since).as_secs_f64()
+    });
+    Ok(SPENT.of(job)?.unwrap_or(0.0) + last_run.max(0.0))
+}
+
+/// True if the archive has this server's address, or if the server has the collection that was archived. A restored
+/// collection has other shards, and its objects have other creation times.
+async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool> {
+    let (header, client) = (planned.archive.header(), &planned.client);
+    if header.options.cluster == client.address() {
+        return Ok(true);
+    }
+    let policy = session.context().policy;
+    let mut marks = Marks::of_shards(header.options.incarnation.clone());
+    if marks.need_witnesses() {
+        let source = planned.archive.source();
+        let mut keys = InOrder::of(&policy, &source, source.lanes());
+        // The restore reports an archive that cannot be read.
+        while marks.witnesses.len() < WITNESSES
+            && let Ok(Some((key, times))) = keys.next().await
+        {
+            let created = times.created;
+            marks.add([Witness { key, created }]);
+        }
+    }
+    match ask(&policy, client, &header.collection, &marks).await {
+        // The key of a drill may be limited to the scratch collections.
+        Err(error) if error.kind() == Kind::Unauthorised => Ok(false),
+        same => Ok(matches!(same?, Same::Yes(_))),
+    }
+}

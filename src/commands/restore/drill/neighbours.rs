@@ -1,0 +1,145 @@
+//! Exact nearest neighbours: the distances as the server defines them, and how many true neighbours a search has found.
+
+use crate::model::{Key, ObjectId};
+use crate::weaviate::Embedding;
+
+/// The number of neighbours that a search must find.
+pub(super) const NEIGHBOURS: usize = 10;
+
+/// The rounding error of a distance in f32, relative to the size of its terms.
+const ROUNDING: f32 = 1e-6;
+
+/// A distance metric of a vector index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Distance {
+    Cosine,
+    Dot,
+    L2Squared,
+    Manhattan,
+    Hamming,
+}
+
+impl Distance {
+    /// The metric with this name in a definition.
+    pub fn named(name: &str) -> Option<Self> {
+        Some(match name {
+            "cosine" => Distance::Cosine,
+            "dot" => Distance::Dot,
+            "l2-squared" => Distance::L2Squared,
+            "manhattan" => Distance::Manhattan,
+            "hamming" => Distance::Hamming,
+            _ => return None,
+        })
+    }
+
+    /// Must be applied to both vectors before [`Distance::between`].
+    pub fn prepare(self, vector: &mut Embedding) {
+        if self != Distance::Cosine {
+            return;
+        }
+        let length = vector.dimensions();
+        for row in vector.numbers.chunks_mut(length) {
+            let norm = sum(row, row, |one, two| one * two).sqrt();
+            if norm > 0.0 {
+                row.iter_mut().for_each(|number| *number /= norm);
+            }
+        }
+    }
+
+    /// The server compares multi-vectors by the best dot product of each row of the query, whatever the metric (1.40).
+    fn between(self, query: &Embedding, other: &Embedding) -> f32 {
+        let dot = |one: &[f32], two: &[f32]| sum(one, two, |one, two| one * two);
+        let (one, two) = (&query.numbers[..], &other.numbers[..]);
+        match self {
+            _ if query.row_length.is_some() => {
+                let best = |row| other.rows().map(|it| dot(row, it)).fold(f32::MIN, f32::max);
+                -query.rows().map(best).sum::<f32>()
+            }
+            Distance::Cosine => 1.0 - dot(one, two),
+            Distance::Dot => -dot(one, two),
+            Distance::L2Squared => sum(one, two, |one, two| (one - two) * (one - two)),
+            Distance::Manhattan => sum(one, two, |one, two| (one - two).abs()),
+            Distance::Hamming => sum(one, two, |one, two| f32::from(u8::from(one != two))),
+        }
+    }
+}
+
+/// Adds in eight independent sums, which the compiler turns into SIMD instructions.
+fn sum(one: &[f32], two: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
+    let ((one, one_rest), (two, two_rest)) = (one.as_chunks::<8>(), two.as_chunks::<8>());
+    let mut sums = [0.0; 8];
+    for (one, two) in one.iter().zip(two) {
+        for at in 0..8 {
+            sums[at] += term(one[at], two[at]);
+        }
+    }
+    let rest = one_rest.iter().zip(two_rest);
+    let rest = rest.map(|(one, two)| term(*one, *two));
+    sums.into_iter().chain(rest).sum()
+}
+
+/// A search with the vector of an object. The object itself does not count, because every index finds it.
+pub(super) struct Search {
+    pub key: Key,
+    vector: Embedding,
+    distance: Distance,
+    /// The server's answer, each with its exact distance once its vector was offered.
+    found: Vec<(ObjectId, Option<f32>)>,
+    /// The smallest distances so far, ascending.
+    nearest: Vec<f32>,
+}
+
+impl Search {
+    pub fn new(key: Key, mut vector: Embedding, distance: Distance, found: &[ObjectId]) -> Self {
+        distance.prepare(&mut vector);
+        let others = found.iter().filter(|id| **id != key.id);
+        Search {
+            found: others.take(NEIGHBOURS).map(|id| (*id, None)).collect(),
+            nearest: Vec::new(),
+            key,
+            vector,
+            distance,
+        }
+    }
+
+    /// Takes the prepared vector of an object into account.
+    pub fn offer(&mut self, key: &Key, vector: &Embedding) {
+        if key.tenant != self.key.tenant
+            || key.id == self.key.id
+            || vector.dimensions() != self.vector.dimensions()
+        {
+            return;
+        }
+        let distance = self.distance.between(&self.vector, vector);
+        if distance.is_nan() {
+            return;
+        }
+        if let Some((_, known)) = self.found.iter_mut().find(|(id, _)| *id == key.id) {
+            *known = Some(distance);
+        }
+        let place = self.nearest.partition_point(|other| *other <= distance);
+        if place < NEIGHBOURS {
+            self.nearest.truncate(NEIGHBOURS - 1);
+            self.nearest.insert(place, distance);
+        }
+    }
+
+    /// The number of true neighbours: fewer than ten in a small collection or tenant.
+    pub fn expected(&self) -> usize {
+        self.nearest.len()
+    }
+
+    /// How many of them the server has found. An object as near as the last true neighbour is one, too.
+    pub fn hits(&self) -> usize {
+        let Some(last) = self.nearest.last() else {
+            return 0;
+        };
+        let size = match self.distance {
+            Distance::Cosine => last.abs().max(1.0),
+            _ => last.abs(),
+        };
+        let distances = self.found.iter().filter_map(|(_, distance)| *distance);
+        let hits = distances.filter(|distance| *distance <= last + size * ROUNDING);
+        hits.count().min(self.expected())
+    }
+}

@@ -1,0 +1,223 @@
+//! Measures recall@10: the share of the true nearest neighbours that the searches of a restored collection find.
+//!
+//! Two builds of an index differ, so the truth is computed from the archive. A first pass samples the vectors to search
+//! with, then the server searches, and one more pass finds the exact neighbours of all searches. Memory depends only on
+//! the number of searches.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::pages::Pages;
+use crate::commands::restore::drill::neighbours::{Distance, NEIGHBOURS, Search};
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::model::{Definition, Key, ObjectId, Times};
+use crate::pipe::{Budget, Source, Vector, Visit, decode_vector};
+use crate::weaviate::{Client, Embedding, Nearest, index_distances};
+
+/// The number of searches for each vector.
+const SEARCHES: usize = 100;
+/// The same for a multi-vector, whose distances cost hundreds of times as much.
+const MULTI_SEARCHES: usize = 20;
+/// A search with a multi-vector uses at most this many of its rows, as the query of a late-interaction model does.
+const MULTI_ROWS: usize = 32;
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+
+/// The recall of one vector index.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Recall {
+    /// Empty for the vector without a name.
+    pub vector: String,
+    pub distance: String,
+    /// From 0 to 1.
+    pub recall: f64,
+    /// The objects whose vectors were searched with, as `ID` or `ID/TENANT`.
+    pub searched: Vec<String>,
+}
+
+impl fmt::Display for Recall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.vector.as_str() {
+            "" => write!(f, "recall@10 is {:.3}", self.recall),
+            name => write!(f, "recall@10 of vector `{name}` is {:.3}", self.recall),
+        }
+    }
+}
+
+/// The work on one vector index.
+struct Index {
+    distance: Distance,
+    distance_name: String,
+    /// The objects with the smallest hashes of their keys: a uniform sample that changes little from week to week.
+    sample: BTreeMap<[u8; 32], (Key, Embedding)>,
+    searches: Vec<Search>,
+}
+
+impl Index {
+    fn consider(&mut self, key: &Key, vector: &Embedding) {
+        let (most, length) = match vector.row_length {
+            None => (SEARCHES, vector.numbers.len()),
+            Some(row) => (MULTI_SEARCHES, vector.numbers.len().min(row * MULTI_ROWS)),
+        };
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&key.id.0);
+        hasher.update(key.tenant.as_str().as_bytes());
+        let hash: [u8; 32] = hasher.finalize().into();
+        let last = self.sample.last_key_value();
+        let is_wanted = self.sample.len() < most || last.is_some_and(|(last, _)| hash < *last);
+        if is_wanted && vector.numbers.iter().all(|number| number.is_finite()) {
+            let mut query = vector.clone();
+            query.numbers.truncate(length);
+            self.sample.insert(hash, (key.clone(), query));
+            if self.sample.len() > most {
+                self.sample.pop_last();
+            }
+        }
+    }
+
+    /// `None` if no object has a neighbour.
+    fn recall(self, vector: String) -> Option<Recall> {
+        let expected: usize = self.searches.iter().map(Search::expected).sum();
+        let hits: usize = self.searches.iter().map(Search::hits).sum();
+        (expected > 0).then(|| Recall {
+            vector,
+            distance: self.distance_name,
+            recall: hits as f64 / expected as f64,
+            searched: self.searches.iter().map(|it| it.key.to_string()).collect(),
+        })
+    }
+}
+
+/// The recall of each vector index of the collection with this definition, which holds the objects of `source`.
+pub(super) async fn measure(
+    session: &Session,
+    client: &Client,
+    definition: &Definition,
+    source: &impl Source,
+) -> Result<Vec<Recall>> {
+    let (collection, policy) = (definition.name()?, session.context().policy);
+    let mut indexes = BTreeMap::new();
+    for (vector, distance_name) in index_distances(definition)? {
+        let Some(distance) = Distance::named(&distance_name) else {
+            session.warn(&format!(
+                "recall is not measured for the unknown distance `{distance_name}`"
+            ));
+            continue;
+        };
+        let index = Index {
+            distance,
+            distance_name,
+            sample: BTreeMap::new(),
+            searches: Vec::new(),
+        };
+        indexes.insert(vector, index);
+    }
+    let sample = |index: &mut Index, key: &Key, it: &mut Embedding| index.consider(key, it);
+    scan(session, source, &mut indexes, sample).await?;
+    indexes.retain(|_, index| !index.sample.is_empty());
+    for (vector, index) in &mut indexes {
+        for (key, query) in std::mem::take(&mut index.sample).into_values() {
+            session.stop.check()?;
+            let request = Nearest {
+                collection: &collection,
+                tenant: &key.tenant,
+                vector,
+                query: &query,
+                limit: NEIGHBOURS as u32 + 1,
+            };
+            let found = policy.run("search", || client.nearest(&request)).await?;
+            let search = Search::new(key, query, index.distance, &found);
+            index.searches.push(search);
+        }
+    }
+    let offer = |index: &mut Index, key: &Key, vector: &mut Embedding| {
+        index.distance.prepare(vector);
+        for search in &mut index.searches {
+            search.offer(key, vector);
+        }
+    };
+    scan(session, source, &mut indexes, offer).await?;
+    let recalls = indexes.into_iter().filter_map(|(name, it)| it.recall(name));
+    Ok(recalls.collect())
+}
+
+/// Hands every vector of the source to `take`, with its index.
+async fn scan(
+    session: &Session,
+    source: &impl Source,
+    indexes: &mut BTreeMap<String, Index>,
+    take: fn(&mut Index, &Key, &mut Embedding),
+) -> Result<()> {
+    if indexes.is_empty() {
+        return Ok(());
+    }
+    let policy = session.context().policy;
+    let mut pages = Pages::of(&policy, "read the vectors", source, source.lanes(), PAGE);
+    let mut visitor = VectorVisitor {
+        indexes,
+        take,
+        key: Key::of(ObjectId::NIL),
+        bytes: Vec::new(),
+        vector: Embedding::default(),
+    };
+    while let Some(page) = pages.next().await? {
+        session.stop.check()?;
+        page.objects.walk(&mut visitor)?;
+    }
+    Ok(())
+}
+
+struct VectorVisitor<'a> {
+    indexes: &'a mut BTreeMap<String, Index>,
+    take: fn(&mut Index, &Key, &mut Embedding),
+    key: Key,
+    bytes: Vec<u8>,
+    vector: Embedding,
+}
+
+impl Visit for VectorVisitor<'_> {
+    fn object(&mut self, key: &Key, _: Times) -> Result<()> {
+        self.key.clone_from(key);
+        Ok(())
+    }
+
+    fn needs_property(&self, _: &str) -> bool {
+        false
+    }
+
+    fn property(&mut self, _: &str, _: &str) -> Result<()> {
+        Ok(())
+    }
+
+    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        let Some(index) = self.indexes.get_mut(name.unwrap_or_default()) else {
+            return Ok(());
+        };
+        let vector = match vector {
+            Vector::Json(text) => decode_vector(text, &mut self.bytes)?,
+            vector => Some(vector),
+        };
+        let (bytes, row_length) = match vector {
+            Some(Vector::Single(bytes)) => (bytes, None),
+            Some(Vector::Multi { dimensions, rows }) => (rows, Some(dimensions)),
+            Some(Vector::Json(_)) | None => return Ok(()),
+        };
+        let numbers = bytes.as_chunks::<4>().0.iter();
+        self.vector.row_length = row_length;
+        self.vector.numbers.clear();
+        self.vector
+            .numbers
+            .extend(numbers.map(|it| f32::from_le_bytes(*it)));
+        if !self.vector.numbers.is_empty() {
+            (self.take)(index, &self.key, &mut self.vector);
+        }
+        Ok(())
+    }
+
+    fn end(&mut self) -> Result<()> {
+        Ok(())
+    }
+}

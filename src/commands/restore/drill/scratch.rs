@@ -1,0 +1,66 @@
+//! The scratch collections of a drill: their names, the obligation to delete them, and their deletion.
+
+use crate::commands::session::Session;
+use crate::error::{Error, Result};
+use crate::event::Event;
+use crate::journal::{JobFolder, Obligation};
+use crate::model::{CollectionName, without_namespace};
+use crate::weaviate::{Client, Collection};
+
+const PREFIX: &str = "ELYSIACTL_drill_";
+
+/// How much of the archived name is kept, so that the whole name is short enough for the server.
+const KEPT_LETTERS: usize = 128;
+
+/// The same for every drill of a collection at a destination, so that one finds what another has left.
+pub(super) fn name(destination: &str, archived: &CollectionName) -> Result<CollectionName> {
+    let hash = blake3::hash(format!("{archived} {destination}").as_bytes()).to_hex();
+    let own = without_namespace(archived.as_str());
+    CollectionName::parse(&format!("{PREFIX}{}_{own:.KEPT_LETTERS$}", &hash[..8]))
+}
+
+/// True for the scratch collection of any drill.
+pub(in crate::commands) fn is_scratch(name: &CollectionName) -> bool {
+    without_namespace(name.as_str()).starts_with(PREFIX)
+}
+
+/// Records that the job must delete the collection with this name.
+pub(super) fn claim(client: &Client, folder: &JobFolder, name: &CollectionName) -> Result<()> {
+    folder.save_obligation(&Obligation::ScratchCollection {
+        url: client.address().to_owned(),
+        name: name.to_string(),
+        shards: Vec::new(),
+    })
+}
+
+/// Deletes the scratch collections of a job, which ends all its obligations. Safe to repeat.
+pub(super) async fn remove(session: &Session, client: &Client, folder: &JobFolder) -> Result<()> {
+    let owed = folder.obligations()?;
+    for owed in &owed {
+        if let Obligation::ScratchCollection { name, .. } = owed {
+            delete(session, client, &CollectionName::parse(name)?).await?;
+        }
+    }
+    owed.iter().rev().try_for_each(|it| folder.discharge(it))
+}
+
+/// The server also answers with an empty 200 when its handler panics, so the deletion is checked.
+pub(super) async fn delete(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<()> {
+    let doing = &format!("delete the scratch collection `{name}`");
+    let delete = async || {
+        if !matches!(client.collection(name).await?, Collection::Found(_)) {
+            return Ok(());
+        }
+        session.reporter.event(&Event::Stage { doing });
+        client.delete(name).await?;
+        match client.collection(name).await? {
+            Collection::Found(_) => Err(Error::transient(format!("`{name}` still exists"))),
+            Collection::Alias(_) | Collection::Missing => Ok(()),
+        }
+    };
+    session.context().policy.run(doing, delete).await
+}

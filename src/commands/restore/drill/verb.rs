@@ -1,0 +1,309 @@
+//! The stages that a drill adds to those of a restore, and its verdict.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::archive::Archive;
+use crate::catalog::DrillMark;
+use crate::commands::backups::record;
+use crate::commands::facts::learned_by;
+use crate::commands::restore::drill::recall::{self, Recall};
+use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
+use crate::commands::restore::facts::{self, RestoreFacts};
+use crate::commands::restore::verb::Restore;
+use crate::commands::session::{Session, add_to_report};
+use crate::engine::{self, Ends, Verb};
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::{Job, Pass, Summary, Verdict};
+use crate::weaviate::Client;
+
+/// The time between two questions whether the vector index is complete.
+const INDEX_PAUSE: Duration = Duration::from_millis(250);
+/// An index counts as stuck if it takes this many times as long as the writes, and longer than `--retry-for`.
+const INDEX_PATIENCE: f64 = 100.0;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Stage {
+    Restore(facts::Stage),
+    /// Wait until every vector is in its index, and take the time.
+    Index,
+    /// Measure the recall of each vector index.
+    Search,
+    /// Write the marks beside the archives.
+    Record,
+    /// Delete the scratch collections.
+    Remove,
+}
+
+impl engine::Stage for Stage {
+    fn name(self) -> &'static str {
+        match self {
+            Stage::Restore(stage) => stage.name(),
+            Stage::Index => "index",
+            Stage::Search => "search",
+            Stage::Record => "record",
+            Stage::Remove => "remove",
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct DrillFacts {
+    restore: RestoreFacts,
+    restore_seconds: Option<f64>,
+    /// For each collection, one for each vector.
+    recalls: Option<Vec<Vec<Recall>>>,
+}
+
+impl engine::Learned for DrillFacts {
+    const VERSION: u32 = 1;
+}
+
+/// What a drill has found out about one collection.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct DrillResult {
+    #[serde(flatten)]
+    pub mark: DrillMark,
+    pub objects: u64,
+    pub vectors: Vec<Recall>,
+}
+
+pub(super) struct Drill<'a> {
+    pub session: &'a Session,
+    pub client: Arc<Client>,
+    pub min_recall: Option<f64>,
+    pub restore: Restore<'a>,
+}
+
+impl Drill<'_> {
+    fn seconds(&self) -> Result<f64> {
+        seconds_spent(&self.restore.folder.state()?, Some(Timestamp::now()))
+    }
+
+    /// A server with `ASYNC_INDEXING` acknowledges an object before a search can find it.
+    async fn wait_for_indexes(&self) -> Result<()> {
+        let (session, began) = (self.session, Instant::now());
+        let by_size = Duration::try_from_secs_f64(self.seconds()? * INDEX_PATIENCE);
+        let patience = session.policy.patience;
+        let patience = patience.map(|it| it.max(by_size.unwrap_or_default()));
+        for member in &self.restore.members {
+            let (name, mut is_said) = (&member.target.name, false);
+            while self.client.is_indexing(name).await? {
+                if !std::mem::replace(&mut is_said, true) {
+                    let doing = "wait for the vector index";
+                    session.reporter.event(&Event::Stage { doing });
+                }
+                if patience.is_some_and(|patience| began.elapsed() > patience) {
+                    let waited = Duration::from_secs(began.elapsed().as_secs());
+                    let waited = humantime::format_duration(waited);
+                    let message =
+                        format!("the vector index of `{name}` is not complete after {waited}");
+                    return Err(Error::new(Kind::Exhausted, message)
+                        .with_hint("look at the server's log, or pass a longer --retry-for"));
+                }
+                session.stop.check()?;
+                tokio::time::sleep(INDEX_PAUSE).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn search(&self, facts: &RestoreFacts) -> Result<Vec<Vec<Recall>>> {
+        let mut all = Vec::new();
+        for (member, facts) in self.restore.members.iter().zip(&facts.members) {
+            let name = &member.archive.header().collection;
+            let doing = &format!("measure the recall of `{name}`");
+            self.session.reporter.event(&Event::Stage { doing });
+            let source = member.source(facts).await?;
+            let definition = &facts.made()?.definition;
+            all.push(recall::measure(self.session, &self.client, definition, &source).await?);
+        }
+        Ok(all)
+    }
+
+    /// The result for each collection, and for the job.
+    fn judge(&self, job: &Job, facts: &DrillFacts) -> Result<(Vec<DrillResult>, Summary)> {
+        let mut summary = self.restore.summary(job, &facts.restore)?;
+        summary.notes.clear();
+        let recalls = learned_by(Stage::Search, facts.recalls.as_ref())?;
+        let (finished, mut results) = (self.restore.finished.lock(), Vec::new());
+        let members = self.restore.members.iter().zip(&*finished);
+        for ((member, restored), vectors) in members.zip(recalls) {
+            let (mut verdict, mut notes) = (restored.verdict, restored.notes.clone());
+            let (tally, references) = (
+                job.tally_of(member.number),
+                job.references.get(&member.number),
+            );
+            // A restore is only incomplete without what the server has refused.
+            if tally.rejected > 0 || references.is_some_and(|it| it.rejected > 0) {
+                verdict = Verdict::Different;
+            }
+            for found in vectors {
+                if let Some(least) = self.min_recall.filter(|least| found.recall < *least) {
+                    notes.push(format!("{found}, below --min-recall {least}"));
+                    verdict = Verdict::Different;
+                }
+            }
+            let mark = DrillMark {
+                restore_seconds: facts.restore_seconds,
+                recall: vectors.iter().map(|it| it.recall).reduce(f64::min),
+                ..mark_of(&member.archive, verdict)
+            };
+            let named = |note: String| format!("`{}`: {note}", mark.collection);
+            summary.notes.extend(notes.into_iter().map(named));
+            summary.verdict = summary.verdict.max(verdict);
+            results.push(DrillResult {
+                mark,
+                objects: tally.accepted,
+                vectors: vectors.clone(),
+            });
+        }
+        Ok((results, summary))
+    }
+
+    fn record(&self, job: &Job, facts: &DrillFacts) -> Result<()> {
+        let ((results, _), folder) = (self.judge(job, facts)?, &self.restore.folder);
+        folder.save(RESULTS, format!("{:#}\n", json!(results)).as_bytes())?;
+        for (member, result) in self.restore.members.iter().zip(&results) {
+            self.leave(&member.archive, &result.mark);
+        }
+        folder.update_state(|state| RECORDED.set(state)).map(drop)
+    }
+
+    /// The destination may be read-only, or take each file only once.
+    fn leave(&self, archive: &Archive, mark: &DrillMark) {
+        let (storage, name) = archive.place();
+        match mark.save(&**storage) {
+            // An outdated mark does no harm, and the key may not be allowed to delete.
+            Ok(()) => drop(mark.remove_outdated(&**storage)),
+            Err(error) => self.session.warn(&format!(
+                "the drill is not recorded beside `{name}`: {error}"
+            )),
+        }
+    }
+
+    pub fn complete_report(&self, summary: &Summary) -> Result<()> {
+        self.restore.complete_report(summary)?;
+        let folder = &self.restore.folder;
+        let results = self.session.state.read_about(folder.id(), RESULTS)?;
+        let results = results.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        results.map_or(Ok(()), |it| add_to_report(folder, "drill", it))
+    }
+
+    /// Deletes the scratch collections after an error. If the server is away they stay, and a resume continues with them.
+    pub async fn abandon(&self, error: Error) -> Error {
+        let mut members = self.restore.members.iter();
+        if error.kind() == Kind::Difference
+            && let Some(member) = members.find(|it| Some(it.number) == error.member())
+        {
+            let archive = &member.archive;
+            self.leave(archive, &mark_of(archive, Verdict::Different));
+            if error.can_be_salvaged()
+                && let Err(failed) = record::verified(archive, false)
+            {
+                let why = format!("the damage is not recorded beside the archive: {failed}");
+                self.session.warn(&why);
+            }
+        }
+        if self.client.is_ready().await {
+            match self.clean_up(&error).await {
+                Ok(()) => return error.with_kept("the scratch collections are deleted"),
+                Err(failed) => self.session.warn(&failed.to_string()),
+            }
+        }
+        let job = self.restore.folder.id();
+        error.with_kept(format!(
+            "the scratch collections still exist; `elysiactl jobs cancel {job}` deletes them"
+        ))
+    }
+
+    /// A job that a resume cannot help is closed, so that it does not stop the next drill.
+    async fn clean_up(&self, error: &Error) -> Result<()> {
+        let folder = &self.restore.folder;
+        folder.update_state(|state| ABANDONED.set(state))?;
+        scratch::remove(self.session, &self.client, folder).await?;
+        if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) {
+            return Ok(());
+        }
+        folder.update_state(|state| {
+            state.is_done = true;
+            state.exit_code = Some(error.kind().exit_code());
+        })?;
+        folder.delete_journal()
+    }
+}
+
+/// A mark without measurements.
+fn mark_of(archive: &Archive, verdict: Verdict) -> DrillMark {
+    let header = archive.header();
+    DrillMark {
+        version: DrillMark::VERSION,
+        collection: header.collection.to_string(),
+        cluster: header.options.cluster.clone(),
+        archive: archive.place().1.to_owned(),
+        seal: archive.hash().to_owned(),
+        time: Timestamp::now(),
+        exit_code: verdict.exit_code(),
+        restore_seconds: None,
+        recall: None,
+    }
+}
+
+impl Verb for Drill<'_> {
+    type Stage = Stage;
+    type Facts = DrillFacts;
+
+    fn before(&self, facts: &DrillFacts) -> Result<Vec<Stage>> {
+        let stages = self.restore.before(&facts.restore)?;
+        Ok(stages.into_iter().map(Stage::Restore).collect())
+    }
+
+    /// The time is taken before the comparison, which a real restore can do without. Tenants are searched before they are
+    /// deactivated. Nothing is released, because the collections never belong to the user.
+    fn after(&self, _: &DrillFacts) -> Result<Vec<Stage>> {
+        Ok(vec![
+            Stage::Restore(facts::Stage::Count),
+            Stage::Index,
+            Stage::Restore(facts::Stage::Verify),
+            Stage::Search,
+            Stage::Restore(facts::Stage::Settle),
+            Stage::Record,
+            Stage::Remove,
+        ])
+    }
+
+    fn passes(&self) -> Vec<Pass> {
+        self.restore.passes()
+    }
+
+    async fn run(&self, stage: Stage, job: &Job, mut facts: DrillFacts) -> Result<DrillFacts> {
+        match stage {
+            Stage::Restore(stage) => {
+                facts.restore = self.restore.run(stage, job, facts.restore).await?;
+            }
+            Stage::Index => {
+                self.wait_for_indexes().await?;
+                facts.restore_seconds = Some((self.seconds()? * 1e3).round() / 1e3);
+            }
+            Stage::Search => facts.recalls = Some(self.search(&facts.restore).await?),
+            Stage::Record => self.record(job, &facts)?,
+            Stage::Remove => {
+                scratch::remove(self.session, &self.client, &self.restore.folder).await?;
+            }
+        }
+        Ok(facts)
+    }
+
+    async fn ends(&self, pass: Pass, job: &Job, facts: &DrillFacts) -> Result<Ends> {
+        self.restore.ends(pass, job, &facts.restore).await
+    }
+
+    fn summary(&self, job: &Job, facts: &DrillFacts) -> Result<Summary> {
+        self.judge(job, facts).map(|(_, summary)| summary)
+    }
+}

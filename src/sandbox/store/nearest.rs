@@ -1,0 +1,74 @@
+//! Vector searches. The sandbox has no index, so its answers are exact.
+
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use crate::sandbox::store::class::{Class, Objects};
+use crate::sandbox::store::object::Object;
+
+/// What a search is near to.
+pub(in crate::sandbox) struct NearVector {
+    /// Empty for the vector without a name.
+    pub(in crate::sandbox) target: String,
+    /// One for a single vector.
+    pub(in crate::sandbox) rows: Vec<Vec<f32>>,
+}
+
+impl NearVector {
+    /// The objects that have this vector, the nearest first.
+    pub(in crate::sandbox) fn rank<'o>(
+        &self,
+        class: &Class,
+        objects: &'o Objects,
+    ) -> Vec<(Uuid, &'o Arc<Object>)> {
+        let settings = match self.target.as_str() {
+            "" => &class.definition["vectorIndexConfig"],
+            name => &class.definition["vectorConfig"][name]["vectorIndexConfig"],
+        };
+        let metric = match settings["distance"].as_str().unwrap_or("cosine") {
+            "cosine" => "cosine",
+            _ if settings["multivector"]["enabled"] == true => "dot",
+            metric => metric,
+        };
+        let measured = objects.iter().filter_map(|(id, object)| {
+            let rows = self.rows_of(object)?;
+            let best = |query: &Vec<f32>| {
+                let all = rows.iter().map(|row| distance(metric, query, row));
+                all.fold(f64::MAX, f64::min)
+            };
+            Some((self.rows.iter().map(best).sum::<f64>(), (*id, object)))
+        });
+        let mut measured: Vec<_> = measured.collect();
+        measured.sort_by(|(one, _), (two, _)| one.total_cmp(two));
+        measured.into_iter().map(|(_, found)| found).collect()
+    }
+
+    fn rows_of<'o>(&self, object: &'o Object) -> Option<Vec<&'o [f32]>> {
+        if self.target.is_empty() {
+            return object.vector.as_deref().map(|row| vec![row]);
+        }
+        let mut named = object.vectors.iter();
+        let (_, vector) = named.find(|(name, _)| **name == *self.target)?;
+        Some(vector.rows())
+    }
+}
+
+fn distance(metric: &str, one: &[f32], two: &[f32]) -> f64 {
+    let (mut dot, mut norms, mut sum) = (0.0, (0.0, 0.0), 0.0);
+    for (one, two) in one.iter().zip(two) {
+        let (one, two) = (f64::from(*one), f64::from(*two));
+        dot += one * two;
+        norms = (norms.0 + one * one, norms.1 + two * two);
+        sum += match metric {
+            "l2-squared" => (one - two) * (one - two),
+            "manhattan" => (one - two).abs(),
+            _ => f64::from(u8::from(one != two)),
+        };
+    }
+    match metric {
+        "cosine" => 1.0 - dot / f64::sqrt(norms.0 * norms.1).max(f64::MIN_POSITIVE),
+        "dot" => -dot,
+        _ => sum,
+    }
+}

@@ -1,0 +1,6 @@
+//! `backups drill` and `--with-access`, through the real program.
+
+mod drills;
+mod fixture;
+mod kills;
+mod recall;
