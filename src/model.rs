@@ -3,6 +3,7 @@
 //! This module does no I/O. A [`Key`] is ordered by tenant and then by the bytes of the id, which is the order in
 //! which the server lists objects.
 
+mod access;
 mod beacon;
 mod definitions;
 mod filter;
@@ -14,6 +15,7 @@ mod property;
 mod selector;
 mod similar;
 
+pub(crate) use access::{AccessItem, AccessRules, Assignment, HolderKind, Permission, User};
 pub use beacon::{Beacon, Renames};
 pub use filter::{Evaluation, Filter};
 pub use ids::IdSet;

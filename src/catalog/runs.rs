@@ -132,7 +132,6 @@ impl RunRecord {
     }
 
     /// Writes a further file of the run. It counts once the record is saved.
-    #[allow(dead_code)]
     pub fn attach(&mut self, storage: &dyn Storage, kind: &str, bytes: &[u8]) -> Result<()> {
         let attachment = Attachment {
             file: self.add_file(storage, kind, bytes)?,
@@ -143,7 +142,6 @@ impl RunRecord {
     }
 
     /// The content of a further file; `None` if the run has none of this kind.
-    #[allow(dead_code)]
     pub fn attachment(&self, storage: &dyn Storage, kind: &str) -> Result<Option<Vec<u8>>> {
         let Some(Attachment { file, blake3: hash }) = self.attachments.get(kind) else {
             return Ok(None);

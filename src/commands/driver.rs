@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::commands::access::Transfer;
 use crate::commands::question::{Confirm, Question, Risk};
 use crate::commands::released::first_release;
 use crate::commands::request::{Request, Work};
@@ -237,6 +238,8 @@ pub(super) struct Driver<'a> {
     pub is_by_id: bool,
     /// What a job records in the place of its own work, if it is a step of that work.
     pub step_of: Option<Work>,
+    /// The roles and users that the target gets before the objects.
+    pub access: Option<&'a Transfer<'a>>,
 }
 
 impl<'a> Driver<'a> {
@@ -250,6 +253,7 @@ impl<'a> Driver<'a> {
             run: None,
             is_by_id: false,
             step_of: None,
+            access: None,
         }
     }
 
@@ -277,7 +281,7 @@ impl<'a> Driver<'a> {
             && let Some(finished) = session.last_finished(&identity)?
             && let Some(outcome) = Box::pin(operation.repeat(&plan, &finished)).await?
         {
-            return Ok(outcome);
+            return self.add_access().await.map(|()| outcome);
         }
         if session.is_dry_run {
             Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
@@ -297,7 +301,18 @@ impl<'a> Driver<'a> {
             Some(earlier) if earlier.continues() => self.resume(operation.work(), earlier)?,
             earlier => Box::pin(self.start(operation, &mut plan, earlier)).await?,
         };
+        self.add_access().await.map_err(|error| {
+            let job = claimed.folder.id();
+            error.with_hint(format!("run `elysiactl jobs resume {job}` to continue"))
+        })?;
         Box::pin(operation.run(plan, claimed)).await
+    }
+
+    async fn add_access(&self) -> Result<()> {
+        match self.access.filter(|_| !self.session.is_dry_run) {
+            Some(access) => Box::pin(access.apply()).await,
+            None => Ok(()),
+        }
     }
 
     /// Refuses an unfinished job that this run may neither continue nor replace.

@@ -3,6 +3,7 @@
 //! `request` holds what the user has asked for, `run` carries it out, and `driver` is the life cycle of each job in it.
 //! `recorded` finds the request again for a resume. `released` keeps programs and jobs of earlier releases working.
 
+mod access;
 mod assurance;
 mod backup;
 mod backups;
@@ -40,6 +41,7 @@ mod tenants;
 mod verify;
 mod versions;
 
+pub(crate) use access::AccessDifferences;
 pub use backup::{kept_after, put_beside_archive};
 pub(crate) use backups::{
     ArchiveChoice, Baseline, CheckedCollection, ChosenArchives, ListedRun, Remains, RestorePoint,
@@ -80,8 +82,8 @@ pub use released::{
 };
 pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels, Retry};
 pub(crate) use restore::RestoreOperation;
-pub(crate) use restore::{has_waiting_restore, remedy_for_unreadable, use_other_archives};
 pub(crate) use restore::drill::{DrillResult, drill_groups};
+pub(crate) use restore::{has_waiting_restore, remedy_for_unreadable, use_other_archives};
 pub(crate) use server::{Server, Servers};
 pub use session::{FIRST_LOOK, Outcome, Session, Unfinished};
 pub(crate) use session::{Running, apart};

@@ -36,6 +36,10 @@ const NOT_RESUMED: &[(&str, &str)] = &[
         "run at use-archive exclude cluster-label",
         "a restore chooses archives by them, whose paths the job records; see tests/recovery",
     ),
+    (
+        "with-access new-keys-to",
+        "they need a server with roles; see tests/drill",
+    ),
     ("retry-rejects", "needs an earlier job; see `rejects`"),
 ];
 

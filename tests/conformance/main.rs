@@ -22,10 +22,10 @@ use std::path::Path;
 
 use canonical::Canonical;
 use compare::{difference, erase};
-use elysiactl::sandbox::Settings;
+use elysiactl::sandbox::{Settings, Store};
 use recording::{Exchange, settings};
 use serde_json::Value;
-use session::{Outcome, parts, replay};
+use session::{Outcome, parts, replay, replay_over};
 
 /// The minimum number of replayed exchanges; with fewer, this test fails.
 const REPLAYED: usize = 1392;
@@ -116,6 +116,32 @@ fn the_sandbox_answers_exchanges_of_our_own() {
             outcome.failures.join("\n")
         );
     }
+}
+
+/// `tests/scripts/record_exchanges.py` has recorded these on Weaviate 1.40.
+#[test]
+fn the_sandbox_knows_roles_users_and_vector_searches() {
+    let with_roles = Store::new();
+    with_roles.enable_roles();
+    let sessions = [
+        ("access", include_str!("exchanges/access.jsonl"), with_roles),
+        (
+            "no_access",
+            include_str!("exchanges/no_access.jsonl"),
+            Store::new(),
+        ),
+        (
+            "nearest",
+            include_str!("exchanges/nearest.jsonl"),
+            Store::new(),
+        ),
+    ];
+    let mut total = Outcome::default();
+    for (name, text, store) in sessions {
+        total.add(replay_over(name, text, Settings::default(), store));
+    }
+    assert!(total.failures.is_empty(), "{}", total.failures.join("\n"));
+    assert!(total.replayed > 30, "{}", total.replayed);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use elysiactl::sandbox::{Sandbox, Settings};
+use elysiactl::sandbox::{Sandbox, Settings, Store};
 use serde_json::{Value, json};
 
 use crate::calls::Caller;
@@ -51,9 +51,14 @@ pub(super) fn runtime() -> tokio::runtime::Runtime {
 
 /// Replays one session on a new sandbox.
 pub(super) fn replay(name: &str, text: &str, settings: Settings) -> Outcome {
+    replay_over(name, text, settings, Store::new())
+}
+
+/// Like [`replay`], on a sandbox with this store.
+pub(super) fn replay_over(name: &str, text: &str, settings: Settings, store: Store) -> Outcome {
     let runtime = runtime();
     let sandbox = runtime
-        .block_on(Sandbox::start(settings))
+        .block_on(Sandbox::start_with(settings, store))
         .expect("the sandbox starts");
     let mut session = Session {
         name,

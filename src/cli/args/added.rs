@@ -5,6 +5,7 @@
 //! description of the command.
 
 use std::num::NonZeroU32;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Arg, Args, Command, CommandFactory, ValueEnum};
@@ -27,6 +28,10 @@ const GROUPS: &[(&str, &str, Augment)] = &[
     ("backups", "prune", PruneFlags::augment_args),
     ("jobs", "resume", JobsResumeFlags::augment_args),
     ("backups", "check", DrillAgeFlags::augment_args),
+    ("col", "backup", backup_access),
+    ("col", "restore", restore_access),
+    ("col", "copy", AccessFlags::augment_args),
+    ("col", "diff", diff_access),
     ("col", "backup", ReplicaFlags::augment_args),
     ("col", "restore", ReplicaFlags::augment_args),
     ("col", "clear", ReplicaFlags::augment_args),
@@ -110,6 +115,37 @@ fn restore_choice(command: Command) -> Command {
         .mut_arg("exclude", other)
         .mut_arg("cluster_label", other)
         .mut_arg("use_archive", other)
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct WithAccessFlag {
+    /// Also add the roles, users and role assignments that the target lacks
+    #[arg(long)]
+    pub with_access: bool,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct AccessFlags {
+    #[command(flatten)]
+    pub wish: WithAccessFlag,
+    /// Create the missing database users, and write their new keys to this private file
+    #[arg(long, value_name = "FILE", requires = "with_access")]
+    pub new_keys_to: Option<PathBuf>,
+}
+
+fn backup_access(command: Command) -> Command {
+    let help = "Also back up the roles, users and role assignments of the server, without keys";
+    WithAccessFlag::augment_args(command).mut_arg("with_access", |flag| flag.help(help))
+}
+
+fn restore_access(command: Command) -> Command {
+    let alone = |flag: Arg| flag.conflicts_with("retry_rejects");
+    AccessFlags::augment_args(command).mut_arg("with_access", alone)
+}
+
+fn diff_access(command: Command) -> Command {
+    let help = "Also compare the roles, users and role assignments";
+    WithAccessFlag::augment_args(command).mut_arg("with_access", |flag| flag.help(help))
 }
 
 #[derive(Args, Clone, Debug, Default)]

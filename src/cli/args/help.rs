@@ -11,7 +11,7 @@ const TEMPLATE: &str = "{about}{after-help}\n\n{usage-heading} {usage}\n\n{all-a
 const JOBS: [&str; 4] = ["backup", "restore", "copy", "clear"];
 
 /// Headings with their flags, in the order of the help.
-const GROUPS: [(&str, &str); 14] = [
+const GROUPS: [(&str, &str); 15] = [
     (
         "Selection",
         "from latest run at use-archive all exclude with-references tenant where ids property include-data schema-only skip-data \
@@ -49,6 +49,7 @@ const GROUPS: [(&str, &str); 14] = [
         "Files of other programs",
         "flat derive-ids coerce-dates id-column vector-column column properties-from vector-type",
     ),
+    ("Roles and users", "with-access new-keys-to"),
     ("Several collections", "parallel-collections fail-fast"),
     ("Resume", "resume restart resume-within moved"),
     (

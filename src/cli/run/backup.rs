@@ -7,6 +7,7 @@ use crate::cli::config::Purpose;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, ChosenCollections, choose};
 use crate::cli::run::{Done, Run, pipes};
+use crate::commands::request::AccessOptions;
 use crate::commands::{BlockedUntil, Inactive, Labels};
 use crate::error::Result;
 use crate::format::Codec;
@@ -32,6 +33,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         metrics.set_existing(existing);
     }
     let destination = if args.is_piped() {
+        run.refuse_piped_access()?;
         run.outgoing(&session).await?
     } else {
         args.folder()?
@@ -71,6 +73,8 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         exclude: args.exclude.clone(),
         with_references: args.with_references,
     });
+    let access = AccessOptions { new_keys_to: None };
+    request.access = run.is_with_access()?.then_some(access);
     let mut done = run.carry_out(&session, &ends, request).await?;
     if args.is_piped() {
         run.release(destination).await?;

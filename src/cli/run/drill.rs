@@ -18,7 +18,9 @@ use crate::cli::render::render_table;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{Done, Run};
 use crate::commands::request::{DrillSettings, Work};
-use crate::commands::{self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session, apart};
+use crate::commands::{
+    self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session, apart,
+};
 use crate::count::{grouped, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;

@@ -3,6 +3,7 @@
 //! This module turns the flags of each command into a request; no module below it uses flags. It also handles signals:
 //! the first one asks the run to stop, the second one exits at once.
 
+mod access;
 mod archives;
 mod backup;
 mod backups;

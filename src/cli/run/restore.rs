@@ -36,6 +36,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
             ..done
         });
     }
+    run.refuse_piped_access()?;
     run.with_input(async |file| {
         let args = RestoreArgs {
             files: vec![file],
@@ -119,6 +120,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let mut request =
         Request::restore(requests).limits(run.limits(&args.tuning, Limits::default())?);
     (request.is_forced, request.left_out) = (args.force, left_out);
+    request.access = run.access_options()?;
     run.carry_out(&session, &ends, request).await
 }
 

@@ -11,7 +11,7 @@ pub(super) mod listing;
 mod prune;
 pub(super) mod reading;
 pub(super) mod record;
-mod runs;
+pub(super) mod runs;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use crate::storage::Storage;
 const FAILURES_KEPT: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// The runs at a destination, oldest first.
-pub(super) struct Runs(pub Vec<RunRecord>);
+pub(in crate::commands) struct Runs(pub Vec<RunRecord>);
 
 impl Runs {
     /// Reads the runs of one cluster, or of all. A record that cannot be read causes a warning: archives do not need it.

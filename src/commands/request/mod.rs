@@ -4,6 +4,7 @@
 //! The file holds absolute paths and no secrets. The ids of `--ids` are in a file of their own, because there may be
 //! millions. A member that is added later needs a default, so that older files can be read.
 
+mod access;
 mod backup;
 mod clear;
 mod copy;
@@ -22,6 +23,7 @@ use crate::commands::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::model::{CollectionName, IdSet, Selector};
+pub(crate) use access::AccessOptions;
 pub use backup::{BackupOptions, BlockedUntil, Labels};
 pub use clear::{ClearInactive, ClearMethod, ClearOptions};
 pub use copy::{BlockWrites, CopyOptions};
@@ -58,6 +60,9 @@ pub struct Request {
     pub(crate) limits: Limits,
     /// How the collections were named. A pattern may match others when the same command runs again.
     pub(crate) selector: Option<Selector>,
+    /// Set if roles and users are backed up, restored or copied, too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) access: Option<AccessOptions>,
     /// True if the user has confirmed every deletion in advance.
     pub(crate) is_forced: bool,
     /// What was asked for and cannot be done. Every run of the request ends with these errors.
@@ -243,6 +248,7 @@ impl Request {
             work,
             limits,
             selector: None,
+            access: None,
             is_forced: false,
             left_out: Vec::new(),
             caller: Value::Null,
@@ -250,12 +256,12 @@ impl Request {
         }
     }
 
-    /// True if its jobs form a run: there are several, or a pattern may match several.
+    /// True if its jobs form a run: there are several, a pattern may match several, or roles and users go with them.
     pub(super) fn is_run(&self) -> bool {
         let is_piped =
             matches!(&self.work, Work::Backup(all) if all.iter().any(|it| it.delivery.is_some()));
         let has_pattern = self.selector.as_ref().is_some_and(Selector::has_pattern);
-        self.work.members().len() > 1 || has_pattern && !is_piped
+        self.work.members().len() > 1 || (has_pattern || self.access.is_some()) && !is_piped
     }
 
     /// Writes this request with `work` in the place of its own. `save` writes a file durably.
@@ -271,6 +277,7 @@ impl Request {
         }
         let request = Request {
             selector: self.selector.clone(),
+            access: self.access.clone(),
             is_forced: self.is_forced,
             left_out: self.left_out.clone(),
             caller: self.caller.clone(),

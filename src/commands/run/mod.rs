@@ -13,6 +13,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
+use super::access::{self, Transfer};
 use super::backup::{self, Follow};
 use super::backups::{Baseline, warn_of_shrinkage};
 use super::driver::Driver;
@@ -93,7 +94,12 @@ impl Caller {
             server
         };
         let server = &limited(&self.servers.main);
-        let outcome = match &request.work {
+        let transfer = Box::pin(Transfer::prepare(session, request, &self.servers)).await?;
+        let driver = &Driver {
+            access: transfer.as_ref(),
+            ..driver.clone()
+        };
+        let mut outcome = match &request.work {
             Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
             Work::Restore(all) => restore::restore(driver, server, all).await?,
             Work::Copy(all) => {
@@ -119,6 +125,9 @@ impl Caller {
                 return self.run_members(driver, server, named, outcomes).await;
             }
         };
+        if let Some(transfer) = &transfer {
+            transfer.judge(&mut outcome);
+        }
         outcomes.add(
             &*session.reporter,
             &request.work.kind().to_string(),
@@ -138,6 +147,10 @@ impl Caller {
         let (session, request) = (driver.session, driver.request);
         let names = request.work.members();
         check(request)?;
+        let rules = match request.access {
+            Some(_) => Some(Box::pin(access::for_backup(session, server)).await?),
+            None => None,
+        };
         let run = match named {
             NamedBy::Run(run) => Some(Run::open(driver, server, Some(run)).await?),
             _ if request.is_run() && !session.is_dry_run => {
@@ -203,7 +216,7 @@ impl Caller {
         }
         drop(running);
         for recorder in recorders {
-            if let Err(error) = recorder.end(session, outcomes) {
+            if let Err(error) = recorder.end(session, outcomes, rules.as_ref()) {
                 outcomes.add(&*session.reporter, "backup", Err(error));
             }
         }

@@ -6,13 +6,14 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use crate::catalog::{RunEnd, RunMember, RunRecord};
+use crate::commands::access::stored;
 use crate::commands::backups::entry_at;
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::run::outcomes::{Outcomes, is_resumable};
 use crate::commands::run::state::RunState;
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::model::Selector;
+use crate::model::{AccessRules, Selector};
 use crate::storage::hurried;
 
 /// The record of a run at one destination.
@@ -53,7 +54,7 @@ impl<'a> Recorder<'a> {
 
     /// Records which collections are meant, and the `outcomes` of those that a resumed run skips.
     pub fn start(&mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
-        match self.save(session, outcomes) {
+        match self.save(session, outcomes, None) {
             // Every job would wait for the destination in vain.
             Err(error) if is_resumable(error.kind().exit_code()) => Err(error),
             // The jobs tell better what is wrong with the destination, and the commit mark holds the whole record.
@@ -61,8 +62,13 @@ impl<'a> Recorder<'a> {
         }
     }
 
-    /// Writes the commit mark. Fails only if the run would otherwise be a success.
-    pub fn end(mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
+    /// Writes the roles and users, and the commit mark. Fails only if the run would otherwise be a success.
+    pub fn end(
+        mut self,
+        session: &Session,
+        outcomes: &Outcomes,
+        rules: Option<&AccessRules>,
+    ) -> Result<()> {
         let exit_code = outcomes.exit_code();
         self.record.end = Some(RunEnd {
             time: Timestamp::now().max(self.record.started),
@@ -74,7 +80,7 @@ impl<'a> Recorder<'a> {
             let limits = [session.policy.patience, hurried().patience];
             session.policy.patience = limits.into_iter().flatten().min();
         }
-        let Err(error) = self.save(&session, outcomes) else {
+        let Err(error) = self.save(&session, outcomes, rules) else {
             return Ok(());
         };
         let error = error.within(format_args!(
@@ -90,7 +96,12 @@ impl<'a> Recorder<'a> {
         Ok(())
     }
 
-    fn save(&mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
+    fn save(
+        &mut self,
+        session: &Session,
+        outcomes: &Outcomes,
+        rules: Option<&AccessRules>,
+    ) -> Result<()> {
         let storage = self.options.storage(session)?;
         let archives = outcomes.finished();
         let archives: BTreeMap<&str, &Path> = archives
@@ -111,6 +122,9 @@ impl<'a> Recorder<'a> {
                     self.record.id, member.name
                 )),
             }
+        }
+        if let Some(rules) = rules {
+            stored::write(&mut self.record, &*storage, rules)?;
         }
         self.record.save(&*storage)
     }

@@ -1,5 +1,6 @@
 //! The REST calls, answered like the real server.
 
+pub(super) mod access;
 pub(super) mod aliases;
 pub(super) mod batch;
 pub(super) mod batch_delete;

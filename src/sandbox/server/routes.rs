@@ -4,7 +4,7 @@
 use crate::sandbox::rest::references;
 use crate::sandbox::rest::references::Verb;
 use crate::sandbox::rest::{
-    aliases, batch, batch_delete, graphql, listing, meta, schema, single, tenants,
+    access, aliases, batch, batch_delete, graphql, listing, meta, schema, single, tenants,
 };
 use crate::sandbox::server::call::Call;
 use crate::sandbox::server::faults::Faults;
@@ -113,7 +113,7 @@ impl Service {
             (_, ["backups", name]) => meta::no_backups("backend", name),
             (_, ["backups", name, _]) => meta::no_backups("provider", name),
             (_, ["export", _]) => meta::no_export(),
-            (_, ["users", _] | ["authz", _]) => Ok(Reply::text(200, "[]".to_owned())),
+            (method, ["users", "db", ..] | ["authz", ..]) => access::route(call, method, parts),
             (_, ["tasks"]) => Ok(Reply::text(200, "{}".to_owned())),
             _ => Err(Reply::empty_json(501)),
         }
@@ -236,9 +236,18 @@ fn methods(parts: &[&str]) -> Option<&'static [&'static str]> {
         ["objects", _, _, "references", _] => &["POST", "PUT", "DELETE"],
         ["batch", "objects"] => &["POST", "DELETE"],
         ["backups", _] | ["export", _] => &["POST"],
-        ["backups", _, _] | ["cluster", "statistics"] | ["users", "db"] | ["authz", "roles"] => {
-            &["GET"]
-        }
+        ["backups", _, _] | ["cluster", "statistics"] | ["users", "db"] => &["GET"],
+        ["authz", "roles"] | ["users", "db", _] => &["GET", "POST"],
+        ["authz", "roles", _] | ["authz", "groups", _, "roles", _] => &["GET"],
+        [
+            "authz",
+            "roles",
+            _,
+            "user-assignments" | "group-assignments",
+        ] => &["GET"],
+        ["authz", "roles", _, "add-permissions"]
+        | ["authz", "users" | "groups", _, "assign"]
+        | ["users", "db", _, "rotate-key" | "deactivate"] => &["POST"],
         ["replication", "replicate", "list"] => &["GET"],
         _ => return None,
     })

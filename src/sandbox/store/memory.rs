@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde_json::Value;
 use uuid::Uuid;
 
+use crate::sandbox::store::access::Rbac;
 use crate::sandbox::store::class::{Activity, Class};
 use crate::sandbox::store::object::{NamedVector, Object};
 use crate::sandbox::store::replicas::Nodes;
@@ -22,6 +23,8 @@ pub(in crate::sandbox) struct Data {
     pub(in crate::sandbox) classes: BTreeMap<String, Class>,
     pub(in crate::sandbox) aliases: BTreeMap<String, String>,
     pub(in crate::sandbox) nodes: Nodes,
+    /// `None` on a server without RBAC.
+    pub(in crate::sandbox) rbac: Option<Rbac>,
     /// How far the server's clock is ahead of this machine's, in milliseconds.
     clock_ahead: i64,
 }
@@ -260,6 +263,17 @@ impl Store {
                 .iter_mut()
                 .for_each(|shard| shard.read_only = read_only);
         }
+    }
+
+    /// Switches on RBAC and database users.
+    pub fn enable_roles(&self) {
+        self.write().rbac.get_or_insert_default();
+    }
+
+    /// The current key of a database user.
+    pub fn key_of(&self, user: &str) -> Option<String> {
+        let data = self.read();
+        Some(data.rbac.as_ref()?.users.get(user)?.key.clone())
     }
 }
 

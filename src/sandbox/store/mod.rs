@@ -1,5 +1,6 @@
 //! The data in memory: collections, tenants, objects and snapshots.
 
+pub(super) mod access;
 pub(super) mod class;
 pub(super) mod cluster;
 pub(super) mod memory;

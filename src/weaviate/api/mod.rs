@@ -1,6 +1,7 @@
 //! The calls for everything except objects: schema, tenants, counts, cluster state, and the features of each server
 //! version.
 
+pub(super) mod access;
 pub(super) mod aggregate;
 pub(super) mod aliases;
 pub(super) mod calls;

@@ -53,6 +53,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         .map(|names| options(args, &added, names, reshape.clone()));
     let mut request = Request::copy(all).limits(run.limits(&args.tuning, Limits::default())?);
     request.is_forced = args.force;
+    request.access = run.access_options()?;
     let ends = Connections {
         main: target,
         source: Some(source),

@@ -15,7 +15,7 @@ use crate::cli::render::{clean, render_fields};
 use crate::cli::run::ends::{Second, Servers, Written};
 use crate::cli::run::{Done, Run};
 use crate::commands::apart;
-use crate::commands::{self, Comparison, DiffRequest, Difference, End};
+use crate::commands::{self, AccessDifferences, Comparison, DiffRequest, Difference, End};
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
@@ -42,7 +42,14 @@ pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done
         _ => true,
     };
     let second = first.of_second_end(&run.target_node_urls()?.unwrap_or_default(), is_same_server);
-    let found = commands::diff_clusters(&session, &request, [&first, &second]).await?;
+    let access = match run.is_with_access()? {
+        true => Some(AccessDifferences::of(&session, &request).await?),
+        false => None,
+    };
+    let mut found = commands::diff_clusters(&session, &request, [&first, &second]).await?;
+    if let Some(access) = access {
+        access.add_to(&mut found, request.limit);
+    }
     let code = found.exit_code();
     run.show_comparison(&found, code)?;
     Ok(Done {

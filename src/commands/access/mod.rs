@@ -1,0 +1,100 @@
+//! `--with-access`: roles, users and their assignments, beside the collections of a backup, a restore, a copy or a diff.
+//!
+//! The rules are read whole before the first effect. A backup stores them as one file of its run. A restore and a copy
+//! add what their target lacks when their job starts, and again at every resume.
+
+mod key_file;
+pub(super) mod stored;
+mod transfer;
+
+use crate::archive::Archive;
+use crate::commands::diff::{Comparison, DiffRequest, Difference, End};
+use crate::commands::lookup;
+use crate::commands::server::Server;
+use crate::commands::session::Session;
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::model::{AccessRules, CollectionName};
+use crate::weaviate::{Capability, Client, Role, version_numbers};
+pub(super) use transfer::Transfer;
+
+/// The rules that a backup stores. Says how many there are.
+pub(super) async fn for_backup(session: &Session, server: &Server) -> Result<AccessRules> {
+    let rules = of_source(session, server).await?;
+    let note = format!(
+        "the backup includes {}, {} and {}; it has no keys",
+        counted(rules.roles.len() as u64, "role"),
+        counted(rules.users.len() as u64, "user"),
+        counted(rules.assignments.len() as u64, "assignment")
+    );
+    session.reporter.event(&Event::Note(&note));
+    Ok(rules)
+}
+
+/// The rules of a server that is only read.
+async fn of_source(session: &Session, server: &Server) -> Result<AccessRules> {
+    of_server(session, &*server.client(Role::Source)?).await
+}
+
+async fn of_server(session: &Session, client: &Client) -> Result<AccessRules> {
+    let version = lookup::version(session, client).await?;
+    if !Capability::CurrentPermissions.is_in(version_numbers(&version)) {
+        let message = format!(
+            "{} runs Weaviate {version}; --with-access needs {}",
+            client.address(),
+            Capability::CurrentPermissions.first_release()
+        );
+        return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was changed"));
+    }
+    let policy = session.context().policy;
+    let rules = policy.run("read roles and users", || client.access_rules());
+    rules.await
+}
+
+/// The differences between the rules of two ends, one sentence fragment each.
+pub(crate) struct AccessDifferences(Vec<String>);
+
+impl AccessDifferences {
+    /// Permissions on the collection of A are compared with those on the collection of B.
+    pub async fn of(session: &Session, request: &DiffRequest) -> Result<Self> {
+        let (mut one, old) = of_end(session, &request.one).await?;
+        let (mut two, new) = of_end(session, &request.two).await?;
+        if old != new {
+            one.leave_out(&new);
+            two.leave_out(&old);
+            one.rename(&[(old, new)]);
+        }
+        let mut all = Vec::new();
+        for (side, here, there) in [("A", &one, &two), ("B", &two, &one)] {
+            let items = here.missing_in(there).into_iter();
+            all.extend(items.map(|item| format!("of access: {item} is only in {side}")));
+            let users = here.deactivated_in(there);
+            all.extend(users.map(|it| format!("of access: user `{it}` is active only in {side}")));
+        }
+        Ok(AccessDifferences(all))
+    }
+
+    /// They count as different settings. At most `limit` differences are shown in all.
+    pub fn add_to(self, found: &mut Comparison, limit: usize) {
+        found.counts.settings += self.0.len() as u64;
+        let settings = self.0.into_iter();
+        let settings = settings.map(|detail| Difference::Setting { detail });
+        found.shown.splice(..0, settings);
+        found.shown.truncate(limit);
+    }
+}
+
+async fn of_end(session: &Session, end: &End) -> Result<(AccessRules, CollectionName)> {
+    match end {
+        End::Collection { connection, name } => {
+            let rules = of_source(session, &Server::at(connection)).await?;
+            Ok((rules, name.clone()))
+        }
+        End::Archive(path) => {
+            let archive = Archive::open_by(path, &session.context().policy)?;
+            let rules = stored::read(session, std::slice::from_ref(&archive))?;
+            Ok((rules, archive.header().collection.clone()))
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The rules as one file of a run at a destination. Only this module reads and writes its bytes.
+
+use serde::{Deserialize, Serialize};
+
+use crate::archive::Archive;
+use crate::catalog::RunRecord;
+use crate::commands::backups::runs::Runs;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::model::AccessRules;
+use crate::storage::Storage;
+use crate::storage::small_file::to_bytes;
+
+const FILE: &str = "access.json";
+const VERSION: u32 = 1;
+
+#[derive(Serialize, Deserialize)]
+struct Document<T> {
+    version: u32,
+    access: T,
+}
+
+/// Adds the rules to a run. They count once its record is saved.
+pub(in crate::commands) fn write(
+    run: &mut RunRecord,
+    storage: &dyn Storage,
+    rules: &AccessRules,
+) -> Result<()> {
+    let document = Document {
+        version: VERSION,
+        access: rules,
+    };
+    run.attach(storage, FILE, &to_bytes(&document)?)
+}
+
+/// The rules that belong to the newest of these archives: those of its run, or else of the last run before it that has
+/// any.
+pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRules> {
+    let newest = archives.iter().max_by_key(|it| it.header().started);
+    let newest = newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))?;
+    let (header, (storage, _)) = (newest.header(), newest.place());
+    let Runs(mut runs) = Runs::read(session, &**storage, Some(&header.options.cluster))?;
+    let has_made = |run: &RunRecord, archive: &Archive| {
+        let member = run.member(archive.header().collection.as_str());
+        let saved = member.and_then(|it| it.archive.as_ref());
+        saved.is_some_and(|it| it.seal == archive.hash())
+    };
+    let is_own = |run: &RunRecord| archives.iter().any(|archive| has_made(run, archive));
+    // An archive has its start in whole seconds.
+    let last_own = runs.iter().rposition(is_own);
+    let before = runs.partition_point(|run| run.started <= header.started);
+    runs.truncate(before.max(last_own.map_or(0, |at| at + 1)));
+    for run in runs.iter().rev() {
+        let Some(bytes) = run.attachment(&**storage, FILE)? else {
+            continue;
+        };
+        if !is_own(run) {
+            session.warn(&format!(
+                "roles and users are those of the earlier run {}, from {}",
+                run.id,
+                run.started.strftime("%Y-%m-%d %H:%M")
+            ));
+        }
+        return parse(&bytes, &run.id);
+    }
+    let path = newest.path();
+    let message = format!(
+        "no roles and users were backed up with `{}`",
+        path.display()
+    );
+    Err(Error::new(Kind::NotFound, message)
+        .with_kept("nothing was changed")
+        .with_hint("leave --with-access out; only a backup with that flag stores them"))
+}
+
+fn parse(bytes: &[u8], run: &str) -> Result<AccessRules> {
+    let found = serde_json::from_slice::<Document<AccessRules>>(bytes).ok();
+    let found = found.filter(|it| it.version == VERSION);
+    found.map(|it| it.access).ok_or_else(|| {
+        let message = format!("the roles and users of run {run} have an unknown format");
+        Error::new(Kind::Incompatible, message).with_hint("use a later release of elysiactl")
+    })
+}

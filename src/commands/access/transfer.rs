@@ -1,0 +1,321 @@
+//! Brings roles, users and assignments to the target of a restore or a copy.
+//!
+//! It adds what is missing, and changes or removes nothing. What the server refuses is reported and does not stop the rest.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::archive::Archive;
+use crate::commands::access::key_file::KeyFile;
+use crate::commands::access::{of_server, of_source, stored};
+use crate::commands::request::{AccessOptions, Request, Work};
+use crate::commands::server::{Server, Servers};
+use crate::commands::session::{Outcome, Session, is_forbidden, is_refusal};
+use crate::count::{counted, some_of};
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Plan};
+use crate::job::Verdict;
+use crate::model::{AccessItem, AccessRules, CollectionName, HolderKind, User};
+use crate::weaviate::{Client, Role};
+
+pub(in crate::commands) struct Transfer<'a> {
+    session: &'a Session,
+    client: Arc<Client>,
+    options: &'a AccessOptions,
+    /// With the new names of the collections.
+    wanted: AccessRules,
+    is_incomplete: AtomicBool,
+}
+
+impl<'a> Transfer<'a> {
+    /// Reads both ends and shows the plan. Refuses a target or a key that cannot take the rules. `None` unless the
+    /// request is a restore or a copy with `--with-access`.
+    pub async fn prepare(
+        session: &'a Session,
+        request: &'a Request,
+        servers: &Servers,
+    ) -> Result<Option<Self>> {
+        let Some(options) = &request.access else {
+            return Ok(None);
+        };
+        let mut renames: Vec<(CollectionName, CollectionName)> = Vec::new();
+        let wanted = match &request.work {
+            Work::Restore(all) if !all.is_empty() => {
+                let (policy, mut archives) = (session.context().policy, Vec::new());
+                for it in all {
+                    let open = || Archive::open_with(&it.archive, &policy, &it.told());
+                    let archive = it.opened.clone().map_or_else(open, Ok)?;
+                    let old = &archive.header().collection;
+                    renames.extend(it.name.clone().map(|new| (old.clone(), new)));
+                    archives.push(archive);
+                }
+                stored::read(session, &archives)?
+            }
+            Work::Copy(all) => {
+                let names = all.iter();
+                renames.extend(names.map(|it| (it.collection.clone(), it.name.clone())));
+                of_source(session, servers.source()?).await?
+            }
+            _ => return Ok(None),
+        };
+        renames.retain(|(old, new)| old != new);
+        let transfer = Transfer::new(session, &servers.main, options, wanted, &renames)?;
+        transfer.check().await.map(|()| Some(transfer))
+    }
+
+    fn new(
+        session: &'a Session,
+        target: &Server,
+        options: &'a AccessOptions,
+        mut wanted: AccessRules,
+        renames: &[(CollectionName, CollectionName)],
+    ) -> Result<Self> {
+        let patterns = Vec::from_iter(wanted.regular_expressions());
+        if !renames.is_empty() && !patterns.is_empty() {
+            session.warn(&format!(
+                "permissions with these regular expressions may not match the new names: {}",
+                some_of(&patterns)
+            ));
+        }
+        wanted.rename(renames);
+        Ok(Transfer {
+            session,
+            client: target.client(Role::Target)?,
+            options,
+            wanted,
+            is_incomplete: AtomicBool::new(false),
+        })
+    }
+
+    fn key_file(&self) -> Result<Option<KeyFile>> {
+        let path = self.options.new_keys_to.as_deref();
+        path.map(KeyFile::open).transpose()
+    }
+
+    /// What can be added to `there`, and the users who cannot, because there is no file for their keys.
+    fn missing_in(&self, there: &AccessRules) -> (Vec<AccessItem>, Vec<&str>) {
+        let users = self.wanted.users.keys().map(String::as_str);
+        let left_out: Vec<&str> = users
+            .filter(|it| self.options.new_keys_to.is_none() && !there.users.contains_key(*it))
+            .collect();
+        let mut items = self.wanted.missing_in(there);
+        items.retain(|item| match item {
+            AccessItem::User(name, _) => !left_out.contains(&name.as_str()),
+            AccessItem::Assignment(it) if it.kind == HolderKind::User => {
+                !left_out.contains(&it.holder.as_str())
+            }
+            _ => true,
+        });
+        (items, left_out)
+    }
+
+    async fn check(&self) -> Result<()> {
+        let (session, client) = (self.session, &self.client);
+        let (keys, there) = (self.key_file()?, of_server(session, client).await?);
+        let (items, left_out) = self.missing_in(&there);
+        let mut plan = Plan::new("add the missing roles, users and assignments");
+        plan.field("server", client.address());
+        let words: Vec<String> = items.iter().map(ToString::to_string).collect();
+        for item in &words {
+            plan.words("add", item);
+        }
+        session.show_plan(plan.member("access_added", words));
+        if !left_out.is_empty() {
+            session.warn(&format!(
+                "these users are created only with --new-keys-to FILE, because keys cannot be restored: {}",
+                some_of(&left_out)
+            ));
+        }
+        let users = items.iter().filter_map(|item| match item {
+            AccessItem::User(name, _) => Some(name.as_str()),
+            _ => None,
+        });
+        if let Some(keys) = &keys {
+            self.check_users(&users.collect::<Vec<_>>(), keys).await?;
+        }
+        let actions: BTreeSet<&str> = items.iter().flat_map(actions).copied().collect();
+        let (policy, actions) = (session.context().policy, Vec::from_iter(actions));
+        let look = || client.lacking_actions("*", &actions);
+        let lacking = policy.run("check the permissions of the key", look).await?;
+        if lacking.is_empty() {
+            return Ok(());
+        }
+        let (address, lacking) = (client.address(), lacking.join(", "));
+        let message = format!("the key for {address} lacks these permissions: {lacking}");
+        Err(Error::new(Kind::Unauthorised, message)
+            .with_kept("nothing was changed")
+            .with_hint("grant the key the permissions listed in docs/reference/permissions.md"))
+    }
+
+    /// Refuses to create these users where that is not possible, or would overwrite a key.
+    async fn check_users(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
+        let (address, policy) = (self.client.address(), self.session.context().policy);
+        let look = || self.client.has_database_users();
+        let error = if let Some(user) = users.iter().find(|user| keys.has_key(user)) {
+            let path = keys.path().display();
+            let message = format!("`{path}` has a key of `{user}`, who is no user at {address}");
+            Error::new(Kind::Usage, message).with_hint("pass another path with --new-keys-to")
+        } else if !users.is_empty() && !policy.run("read roles and users", look).await? {
+            Error::new(Kind::Incompatible, format!("{address} has no database users")).with_hint(
+                "start the server with AUTHENTICATION_DB_USERS_ENABLED=true, or leave --new-keys-to out",
+            )
+        } else {
+            return Ok(());
+        };
+        Err(error.with_kept("nothing was changed"))
+    }
+
+    /// Adds what is missing, and reports what still differs. Safe to repeat.
+    pub async fn apply(&self) -> Result<()> {
+        let (session, client) = (self.session, &self.client);
+        let (mut keys, mut there) = (self.key_file()?, of_server(session, client).await?);
+        // An earlier run has created them and lost their keys.
+        let is_awaited = |user: &str| keys.as_ref().is_some_and(|keys| keys.awaits(user));
+        there.users.retain(|name, _| !is_awaited(name));
+        let (items, left_out) = self.missing_in(&there);
+        let mut refused = Vec::new();
+        for item in &items {
+            session.stop.check()?;
+            match self.add(item, keys.as_mut()).await {
+                Err(error) if is_refusal(&error) || is_forbidden(&error) => {
+                    session.warn(&format!("{item} is not added: {error}"));
+                    refused.push(item);
+                }
+                added => added?,
+            }
+        }
+        // Most replies have no body, so only the lists show what was done.
+        let there = of_server(session, client).await?;
+        let (missing, _) = self.missing_in(&there);
+        for item in missing.iter().filter(|item| !refused.contains(item)) {
+            session.warn(&format!(
+                "{item} is missing, although the server accepted it"
+            ));
+        }
+        let is_incomplete = !missing.is_empty() || !left_out.is_empty() || !refused.is_empty();
+        self.is_incomplete.store(is_incomplete, Ordering::Relaxed);
+        self.report_differences(&there);
+        let added = items.iter().filter(|it| !refused.contains(it));
+        let added: Vec<&AccessItem> = added.filter(|it| !missing.contains(it)).collect();
+        let note = summary(&added, self.options.new_keys_to.as_deref());
+        session.reporter.event(&Event::Note(&note));
+        Ok(())
+    }
+
+    async fn add(&self, item: &AccessItem, keys: Option<&mut KeyFile>) -> Result<()> {
+        let (client, policy) = (&self.client, self.session.context().policy);
+        let doing = &format!("add {item}");
+        match (item, keys) {
+            (AccessItem::Role(name, all), _) => {
+                policy.run(doing, || client.create_role(name, all)).await
+            }
+            (AccessItem::Permission(role, it), _) => {
+                policy.run(doing, || client.add_permission(role, it)).await
+            }
+            (AccessItem::Assignment(it), _) => policy.run(doing, || client.assign(it)).await,
+            (AccessItem::User(name, user), Some(keys)) => self.add_user(name, *user, keys).await,
+            (AccessItem::User(..), None) => Ok(()),
+        }
+    }
+
+    async fn add_user(&self, name: &str, user: User, keys: &mut KeyFile) -> Result<()> {
+        let (client, policy) = (&self.client, self.session.context().policy);
+        let (doing, mut may_be_ours) = ("create a user", keys.awaits(name));
+        keys.enter(name, None)?;
+        let mut tries = policy.tries(doing);
+        let key = loop {
+            let error = match client.create_user(name).await {
+                Ok(Some(key)) => break key,
+                Ok(None) if may_be_ours => {
+                    break policy.run(doing, || client.rotate_key(name)).await?;
+                }
+                Ok(None) => Error::new(Kind::TargetRefused, "another user has this name"),
+                Err(error) => error,
+            };
+            may_be_ours |= error.is_transient();
+            if !may_be_ours {
+                keys.remove(name)?;
+            }
+            tries.pause(error).await?;
+        };
+        if !user.is_active {
+            policy.run(doing, || client.deactivate_user(name)).await?;
+        }
+        keys.enter(name, Some(&key))
+    }
+
+    /// Says where the wanted roles and users have more rights or another state at the target.
+    fn report_differences(&self, there: &AccessRules) {
+        let (session, wanted) = (self.session, &self.wanted);
+        for item in there.missing_in(wanted) {
+            let is_about_wanted = match &item {
+                AccessItem::Permission(..) => true,
+                AccessItem::Assignment(it) => {
+                    it.kind == HolderKind::User && wanted.users.contains_key(&it.holder)
+                }
+                AccessItem::Role(..) | AccessItem::User(..) => false,
+            };
+            if is_about_wanted {
+                session.warn(&format!("only the target has {item}; it stays"));
+            }
+        }
+        for user in wanted.deactivated_in(there) {
+            session.warn(&format!(
+                "user `{user}` stays deactivated, as at the target"
+            ));
+        }
+        for user in there.deactivated_in(wanted) {
+            session.warn(&format!("user `{user}` stays active, as at the target"));
+        }
+    }
+
+    /// A job is incomplete if something could not be added.
+    pub fn judge(&self, outcome: &mut Outcome) {
+        if self.is_incomplete.load(Ordering::Relaxed) {
+            let note = "incomplete: some roles, users or assignments are missing at the target";
+            self.session.warn(note);
+            outcome.notes.push(note.to_owned());
+            outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
+        }
+    }
+}
+
+/// The permissions that a key needs to add this.
+fn actions(item: &AccessItem) -> &'static [&'static str] {
+    match item {
+        AccessItem::Role(..) => &["create_roles"],
+        AccessItem::Permission(..) => &["update_roles"],
+        AccessItem::User(_, user) if user.is_active => &["create_users"],
+        AccessItem::User(..) => &["create_users", "update_users"],
+        AccessItem::Assignment(it) if it.kind == HolderKind::OidcGroup => {
+            &["assign_and_revoke_groups"]
+        }
+        AccessItem::Assignment(_) => &["assign_and_revoke_users"],
+    }
+}
+
+fn summary(added: &[&AccessItem], key_file: Option<&Path>) -> String {
+    let mut counts = [0; 4];
+    for item in added {
+        counts[match item {
+            AccessItem::Role(..) => 0,
+            AccessItem::Permission(..) => 1,
+            AccessItem::User(..) => 2,
+            AccessItem::Assignment(_) => 3,
+        }] += 1;
+    }
+    let nouns = ["role", "permission", "user", "assignment"];
+    let parts = counts
+        .into_iter()
+        .zip(nouns)
+        .filter(|(count, _)| *count > 0);
+    let parts: Vec<String> = parts.map(|(count, noun)| counted(count, noun)).collect();
+    let keys = key_file.filter(|_| counts[2] > 0);
+    let keys = keys.map(|path| format!("; the new keys are in `{}`", path.display()));
+    match parts[..] {
+        [] => "no role, user or assignment is added".to_owned(),
+        _ => format!("added {}{}", parts.join(", "), keys.unwrap_or_default()),
+    }
+}

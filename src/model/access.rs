@@ -1,0 +1,171 @@
+//! Roles, users and their assignments: who may do what on a server. There are no keys in it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{CollectionName, matches_glob};
+
+/// The member of a permission's scope that holds a name or a pattern of collections.
+const COLLECTION: &str = "collection";
+
+/// What a server's API manages. Built-in roles, and the users of its environment, appear only in assignments.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AccessRules {
+    pub roles: BTreeMap<String, BTreeSet<Permission>>,
+    pub users: BTreeMap<String, User>,
+    pub assignments: BTreeSet<Assignment>,
+}
+
+/// An action and what it applies to, as the server writes them: `{"action": "read_data", "data": {"collection": "*"}}`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Permission {
+    action: String,
+    #[serde(flatten)]
+    scopes: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+/// A database user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct User {
+    pub is_active: bool,
+}
+
+/// Somebody has a role.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Assignment {
+    pub kind: HolderKind,
+    pub holder: String,
+    pub role: String,
+}
+
+/// Who can have a role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum HolderKind {
+    /// A user with an API key.
+    User,
+    OidcUser,
+    OidcGroup,
+}
+
+/// A part of some rules that others lack.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum AccessItem {
+    Role(String, BTreeSet<Permission>),
+    /// One permission of a role that both have.
+    Permission(String, Permission),
+    User(String, User),
+    Assignment(Assignment),
+}
+
+impl AccessRules {
+    /// What `other` lacks, in an order in which it can be added.
+    pub fn missing_in(&self, other: &AccessRules) -> Vec<AccessItem> {
+        let mut items = Vec::new();
+        for (name, permissions) in &self.roles {
+            let Some(there) = other.roles.get(name) else {
+                items.push(AccessItem::Role(name.clone(), permissions.clone()));
+                continue;
+            };
+            let missing = permissions.difference(there);
+            items.extend(missing.map(|it| AccessItem::Permission(name.clone(), it.clone())));
+        }
+        let users = self.users.iter();
+        let users = users.filter(|(name, _)| !other.users.contains_key(*name));
+        items.extend(users.map(|(name, user)| AccessItem::User(name.clone(), *user)));
+        let assignments = self.assignments.difference(&other.assignments);
+        items.extend(assignments.cloned().map(AccessItem::Assignment));
+        items
+    }
+
+    /// The users who are active here and deactivated in `other`.
+    pub fn deactivated_in<'a>(&'a self, other: &'a AccessRules) -> impl Iterator<Item = &'a str> {
+        self.users.iter().filter_map(|(name, user)| {
+            let is_off = user.is_active && !other.users.get(name)?.is_active;
+            is_off.then_some(name.as_str())
+        })
+    }
+
+    /// Lets permissions follow collections to their new names. One that has the old name gets the new one. One whose
+    /// pattern matches only the old name stays, and is joined by one with the new name.
+    pub fn rename(&mut self, renames: &[(CollectionName, CollectionName)]) {
+        let follow = |permission: &Permission| {
+            let Some(pattern) = permission.collection() else {
+                return vec![permission.clone()];
+            };
+            if let Some((_, new)) = renames.iter().find(|(old, _)| old.as_str() == pattern) {
+                return vec![permission.on(new)];
+            }
+            let glob = pattern.replace(".*", "*");
+            let matches = |name: &CollectionName| matches_glob(&glob, name.as_str());
+            let lost = renames.iter();
+            let lost = lost.filter(|(old, new)| matches(old) && !matches(new));
+            let added = lost.map(|(_, new)| permission.on(new));
+            added.chain([permission.clone()]).collect()
+        };
+        for permissions in self.roles.values_mut() {
+            *permissions = permissions.iter().flat_map(follow).collect();
+        }
+    }
+
+    /// The patterns that are neither names nor globs. Only the server knows which collections they match.
+    pub fn regular_expressions(&self) -> BTreeSet<&str> {
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_*:-".contains(letter);
+        let patterns = self.roles.values().flatten();
+        let patterns = patterns.filter_map(Permission::collection);
+        patterns
+            .filter(|it| !it.replace(".*", "*").chars().all(is_plain))
+            .collect()
+    }
+
+    /// Removes the permissions that name exactly this collection.
+    pub fn leave_out(&mut self, collection: &CollectionName) {
+        for permissions in self.roles.values_mut() {
+            permissions.retain(|it| it.collection() != Some(collection.as_str()));
+        }
+    }
+}
+
+impl Permission {
+    fn collection(&self) -> Option<&str> {
+        let mut scopes = self.scopes.values();
+        scopes.find_map(|scope| scope.get(COLLECTION).map(String::as_str))
+    }
+
+    fn on(&self, collection: &CollectionName) -> Permission {
+        let mut moved = self.clone();
+        let scopes = moved.scopes.values_mut();
+        for pattern in scopes.filter_map(|scope| scope.get_mut(COLLECTION)) {
+            *pattern = collection.to_string();
+        }
+        moved
+    }
+}
+
+impl fmt::Display for AccessItem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AccessItem::Role(name, _) => write!(f, "role `{name}`"),
+            AccessItem::User(name, _) => write!(f, "user `{name}`"),
+            AccessItem::Permission(role, Permission { action, scopes }) => {
+                write!(f, "permission `{action}`")?;
+                let limits = scopes.values().flatten().filter(|(_, it)| *it != "*");
+                for (number, (what, pattern)) in limits.enumerate() {
+                    let word = if number == 0 { " on" } else { "," };
+                    write!(f, "{word} {what} `{pattern}`")?;
+                }
+                write!(f, " in role `{role}`")
+            }
+            AccessItem::Assignment(Assignment { kind, holder, role }) => {
+                let kind = match kind {
+                    HolderKind::User => "user",
+                    HolderKind::OidcUser => "OIDC user",
+                    HolderKind::OidcGroup => "OIDC group",
+                };
+                write!(f, "role `{role}` for {kind} `{holder}`")
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! The routes for roles, database users and assignments. The server has no OIDC, and no users in its environment.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::sandbox::server::call::Call;
+use crate::sandbox::server::reply::{Answer, Reply};
+use crate::sandbox::store::access::{DatabaseUser, Rbac};
+
+const BUILT_IN: [&str; 4] = ["admin", "read-only", "root", "viewer"];
+
+/// Answers a request below `authz` or `users/db`.
+pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -> Answer {
+    let mut data = call.store.write();
+    let Some(rbac) = &mut data.rbac else {
+        return match (method, parts) {
+            ("GET", [_, _]) => Ok(Reply::ok(&json!([]))),
+            (_, ["users", ..]) => Err(Reply::error(422, "db user management is not enabled")),
+            _ => Err(Reply::empty(404)),
+        };
+    };
+    let body: Value = serde_json::from_str(call.body).unwrap_or_default();
+    match (method, parts) {
+        ("GET", ["authz", "roles"]) => {
+            let names = rbac.roles.keys().map(String::as_str).chain(BUILT_IN);
+            let names: BTreeSet<&str> = names.collect();
+            Ok(Reply::ok(&names.iter().map(|it| role(rbac, it)).collect()))
+        }
+        (_, ["authz", "roles"]) => create_role(rbac, &body),
+        (_, ["authz", "roles", name]) if has_role(rbac, name) => Ok(Reply::ok(&role(rbac, name))),
+        (_, ["authz", "roles", name, "add-permissions"]) => {
+            let permissions = rbac.roles.get_mut(*name).ok_or_else(|| Reply::empty(404))?;
+            add_permissions(permissions, &body);
+            Ok(Reply::empty(200))
+        }
+        (_, ["authz", "roles", name, "user-assignments"]) => {
+            let shown = |user| json!({"userId": user, "userType": "db_user"});
+            Ok(Reply::ok(
+                &holders(&rbac.user_roles, name).map(shown).collect(),
+            ))
+        }
+        (_, ["authz", "roles", name, "group-assignments"]) => {
+            let shown = |group| json!({"groupId": group, "groupType": "oidc"});
+            Ok(Reply::ok(
+                &holders(&rbac.group_roles, name).map(shown).collect(),
+            ))
+        }
+        (_, ["authz", "groups", group, "roles", _]) => {
+            let shown = |name| json!({"name": name, "permissions": null});
+            Ok(Reply::ok(
+                &roles(&rbac.group_roles, group).map(shown).collect(),
+            ))
+        }
+        (_, ["authz", kind, holder, "assign"]) => assign(rbac, kind, holder, &body),
+        (_, ["users", "db"]) => {
+            let shown = rbac.users.iter().map(|(name, it)| user(rbac, name, it));
+            Ok(Reply::ok(&shown.collect()))
+        }
+        ("GET", ["users", "db", name]) => {
+            let found = rbac.users.get(*name).ok_or_else(|| Reply::empty(404))?;
+            Ok(Reply::ok(&user(rbac, name, found)))
+        }
+        (_, ["users", "db", name]) => create_user(rbac, name),
+        (_, ["users", "db", name, change]) => change_user(rbac, name, change),
+        _ => Err(Reply::empty(404)),
+    }
+}
+
+fn has_role(rbac: &Rbac, name: &str) -> bool {
+    BUILT_IN.contains(&name) || rbac.roles.contains_key(name)
+}
+
+/// The permissions of built-in roles are left out.
+fn role(rbac: &Rbac, name: &str) -> Value {
+    let permissions = rbac.roles.get(name).cloned().unwrap_or_default();
+    json!({"name": name, "permissions": permissions})
+}
+
+fn user(rbac: &Rbac, name: &str, user: &DatabaseUser) -> Value {
+    const NEVER: &str = "0001-01-01T00:00:00.000Z";
+    let roles: Vec<&String> = roles(&rbac.user_roles, name).collect();
+    json!({
+        "active": user.is_active, "apiKeyFirstLetters": user.key.get(..3), "createdAt": NEVER, "dbUserType": "db_user",
+        "lastUsedAt": NEVER, "roles": roles, "userId": name,
+    })
+}
+
+type Assignments = BTreeSet<(String, String)>;
+
+fn holders<'a>(all: &'a Assignments, role: &'a str) -> impl Iterator<Item = &'a String> {
+    all.iter().filter(move |it| it.1 == role).map(|it| &it.0)
+}
+
+fn roles<'a>(all: &'a Assignments, holder: &'a str) -> impl Iterator<Item = &'a String> {
+    all.iter().filter(move |it| it.0 == holder).map(|it| &it.1)
+}
+
+fn create_role(rbac: &mut Rbac, body: &Value) -> Answer {
+    let name = body["name"].as_str().unwrap_or_default();
+    if has_role(rbac, name) {
+        let message = format!("role with name {name} already exists");
+        return Err(Reply::error(409, message));
+    }
+    add_permissions(rbac.roles.entry(name.to_owned()).or_default(), body);
+    Ok(Reply::empty(201))
+}
+
+/// The server fills in the patterns that a permission leaves out.
+fn add_permissions(permissions: &mut Vec<Value>, body: &Value) {
+    for mut permission in body["permissions"].as_array().cloned().unwrap_or_default() {
+        let patterns: [(&str, &[&str]); 3] = [
+            ("data", &["collection", "object", "tenant"]),
+            ("tenants", &["collection", "tenant"]),
+            ("aliases", &["collection", "alias"]),
+        ];
+        for (scope, names) in patterns {
+            if let Some(Value::Object(scope)) = permission.get_mut(scope) {
+                for name in names {
+                    scope.entry(*name).or_insert_with(|| "*".into());
+                }
+            }
+        }
+        if !permissions.contains(&permission) {
+            permissions.push(permission);
+        }
+    }
+}
+
+fn assign(rbac: &mut Rbac, kind: &str, holder: &str, body: &Value) -> Answer {
+    let roles = body["roles"].as_array().into_iter().flatten();
+    let roles: Vec<&str> = roles.filter_map(Value::as_str).collect();
+    let has_roles = roles.iter().all(|name| has_role(rbac, name));
+    let assignments = match kind {
+        "groups" if has_roles => &mut rbac.group_roles,
+        "groups" => return Err(Reply::empty(404)),
+        _ if !has_roles => {
+            let message = "one or more of the roles requested doesn't exist";
+            return Err(Reply::error(404, message));
+        }
+        _ if body["userType"] == "oidc" => {
+            return Err(Reply::error(500, "user exists: oidc is not enabled"));
+        }
+        _ if rbac.users.contains_key(holder) => &mut rbac.user_roles,
+        _ => {
+            return Err(Reply::error(
+                404,
+                "username to assign role to doesn't exist",
+            ));
+        }
+    };
+    assignments.extend(roles.iter().map(|it| (holder.to_owned(), (*it).to_owned())));
+    Ok(Reply::empty(200))
+}
+
+fn new_key() -> String {
+    uuid::Uuid::new_v4().simple().to_string()
+}
+
+fn create_user(rbac: &mut Rbac, name: &str) -> Answer {
+    if rbac.users.contains_key(name) {
+        return Err(Reply::error(409, format!("user '{name}' already exists")));
+    }
+    let (key, is_active) = (new_key(), true);
+    let reply = Reply::json(201, &json!({"apikey": key}));
+    rbac.users
+        .insert(name.to_owned(), DatabaseUser { key, is_active });
+    Ok(reply)
+}
+
+fn change_user(rbac: &mut Rbac, name: &str, change: &str) -> Answer {
+    let user = rbac.users.get_mut(name).ok_or_else(|| Reply::empty(404))?;
+    if change == "rotate-key" {
+        user.key = new_key();
+        return Ok(Reply::ok(&json!({"apikey": user.key})));
+    }
+    match std::mem::replace(&mut user.is_active, false) {
+        true => Ok(Reply::empty(200)),
+        false => Err(Reply::empty(409)),
+    }
+}

@@ -1,0 +1,216 @@
+//! Roles, database users and the assignments of roles.
+//!
+//! The lists of roles and users silently omit what the key may not read, and a server without RBAC lists no roles. A
+//! request for a name that does not exist tells these apart, because it is refused without the permission.
+
+use std::collections::BTreeSet;
+
+use reqwest::StatusCode;
+use secrecy::SecretString;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::error::{Error, Kind, Reaction, Result};
+use crate::model::{AccessRules, Assignment, HolderKind, Permission, User};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::reply::Reply;
+
+/// A name that is unlikely to match any pattern in a permission but `*`.
+const NOBODY: &str = "ELYSIACTL_no_such_name";
+/// The built-in roles that the API can assign.
+const BUILT_IN: [&str; 2] = ["admin", "viewer"];
+/// The built-in roles that only the server's environment assigns.
+const OF_ENVIRONMENT: [&str; 2] = ["root", "read-only"];
+
+#[derive(Deserialize)]
+struct ListedRole {
+    name: String,
+    permissions: Option<BTreeSet<Permission>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ListedUser {
+    user_id: String,
+    db_user_type: String,
+    active: bool,
+}
+
+#[derive(Deserialize)]
+struct ListedHolder {
+    #[serde(rename = "userId", alias = "groupId")]
+    name: String,
+    #[serde(rename = "userType")]
+    user_type: Option<String>,
+}
+
+impl Client {
+    /// All roles, users and assignments. Refuses a server without RBAC, and a key that may not read all of them.
+    pub(crate) async fn access_rules(&self) -> Result<AccessRules> {
+        let roles = self.roles().await?;
+        self.probe(&format!("users/db/{NOBODY}"), "read_users")
+            .await?;
+        let groups = format!("authz/groups/{NOBODY}/roles/oidc");
+        // Older servers have no such path.
+        let has_groups = self.probe(&groups, "read_groups").await?.is_success();
+        let mut rules = AccessRules::default();
+        let users: Vec<ListedUser> = self.parse("list users", &self.get("users/db").await?)?;
+        for user in users.into_iter().filter(|it| it.db_user_type == "db_user") {
+            let is_active = user.active;
+            rules.users.insert(user.user_id, User { is_active });
+        }
+        for ListedRole { name, permissions } in roles {
+            if OF_ENVIRONMENT.contains(&name.as_str()) {
+                continue;
+            }
+            rules.assignments.extend(self.holders(&name, "user").await?);
+            if has_groups {
+                let groups = self.holders(&name, "group").await?;
+                rules.assignments.extend(groups);
+            }
+            if !BUILT_IN.contains(&name.as_str()) {
+                rules.roles.insert(name, permissions.unwrap_or_default());
+            }
+        }
+        Ok(rules)
+    }
+
+    async fn roles(&self) -> Result<Vec<ListedRole>> {
+        let reply = self.get("authz/roles").await?;
+        let roles: Option<Vec<ListedRole>> = self.parse("list roles", &reply)?;
+        self.probe(&format!("authz/roles/{NOBODY}"), "read_roles")
+            .await?;
+        // With RBAC there are always the built-in ones.
+        roles.filter(|roles| !roles.is_empty()).ok_or_else(|| {
+            let message = format!("{} has no roles: RBAC is not enabled", self.address());
+            Error::new(Kind::Incompatible, message).with_hint(
+                "start the server with AUTHORIZATION_RBAC_ENABLED=true, or leave --with-access out",
+            )
+        })
+    }
+
+    /// The status of a request that needs `action` on all names.
+    async fn probe(&self, path: &str, action: &str) -> Result<StatusCode> {
+        match self.get(path).await {
+            Ok(reply) => Ok(reply.status),
+            Err(error) if error.reaction() == Reaction::Forbidden => {
+                let address = self.address();
+                let message = format!("the key for {address} lacks `{action}` on `*`");
+                Err(Error::new(Kind::Unauthorised, message).with_hint(
+                    "grant the key the permissions listed in docs/reference/permissions.md",
+                ))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The users or the groups that have a role.
+    async fn holders(&self, role: &str, of: &str) -> Result<Vec<Assignment>> {
+        let path = format!("authz/roles/{}/{of}-assignments", segment(role));
+        let reply = self.get(&path).await?;
+        let holders: Option<Vec<ListedHolder>> = self.parse("list assignments", &reply)?;
+        let assignment = |it: ListedHolder| Assignment {
+            kind: match it.user_type.as_deref() {
+                None => HolderKind::OidcGroup,
+                Some("oidc") => HolderKind::OidcUser,
+                Some(_) => HolderKind::User,
+            },
+            holder: it.name,
+            role: role.to_owned(),
+        };
+        Ok(holders.into_iter().flatten().map(assignment).collect())
+    }
+
+    /// False if the server runs without `AUTHENTICATION_DB_USERS_ENABLED`.
+    pub(crate) async fn has_database_users(&self) -> Result<bool> {
+        let path = format!("users/db/{NOBODY}");
+        Ok(self.probe(&path, "read_users").await? != StatusCode::UNPROCESSABLE_ENTITY)
+    }
+
+    /// Creates a role. One with this name is left as it is.
+    pub(crate) async fn create_role(
+        &self,
+        name: &str,
+        permissions: &BTreeSet<Permission>,
+    ) -> Result<()> {
+        let role = json!({"name": name, "permissions": permissions});
+        let reply = self.post("authz/roles", &role).await?;
+        self.expect_done("create a role", &reply)
+    }
+
+    pub(crate) async fn add_permission(&self, role: &str, permission: &Permission) -> Result<()> {
+        let path = format!("authz/roles/{}/add-permissions", segment(role));
+        let body = json!({"permissions": [permission]});
+        self.expect_ok("add a permission", &self.post(&path, &body).await?)
+    }
+
+    /// Creates a user and returns its key; `None` if the name is taken.
+    pub(crate) async fn create_user(&self, name: &str) -> Result<Option<SecretString>> {
+        let path = format!("users/db/{}", segment(name));
+        let reply = self.post(&path, &json!({})).await?;
+        if reply.status == StatusCode::CONFLICT {
+            return Ok(None);
+        }
+        self.key_in("create a user", &reply).map(Some)
+    }
+
+    /// Gives a user a new key; the old one no longer works.
+    pub(crate) async fn rotate_key(&self, name: &str) -> Result<SecretString> {
+        let path = format!("users/db/{}/rotate-key", segment(name));
+        self.key_in("replace a key", &self.post(&path, &json!({})).await?)
+    }
+
+    pub(crate) async fn deactivate_user(&self, name: &str) -> Result<()> {
+        let path = format!("users/db/{}/deactivate", segment(name));
+        self.expect_done("deactivate a user", &self.post(&path, &json!({})).await?)
+    }
+
+    pub(crate) async fn assign(&self, assignment: &Assignment) -> Result<()> {
+        let (holders, member, kind) = match assignment.kind {
+            HolderKind::User => ("users", "userType", "db"),
+            HolderKind::OidcUser => ("users", "userType", "oidc"),
+            HolderKind::OidcGroup => ("groups", "groupType", "oidc"),
+        };
+        let path = format!("authz/{holders}/{}/assign", segment(&assignment.holder));
+        let body = json!({"roles": [assignment.role], member: kind});
+        match self.post(&path, &body).await {
+            // The status is 500, but a retry does not help.
+            Err(error) if assignment.kind == HolderKind::OidcUser && !self.has_oidc().await? => {
+                let message = format!("{} has no OIDC", self.address());
+                Err(Error::new(self.role().refused(), message).with_cause(error))
+            }
+            reply => self.expect_ok("assign a role", &reply?),
+        }
+    }
+
+    async fn has_oidc(&self) -> Result<bool> {
+        let reply = self.get(".well-known/openid-configuration").await?;
+        Ok(reply.status != StatusCode::NOT_FOUND)
+    }
+
+    /// Status 409 means that an earlier try has done it.
+    fn expect_done(&self, doing: &str, reply: &Reply) -> Result<()> {
+        match reply.status {
+            StatusCode::CONFLICT => Ok(()),
+            _ => self.expect_ok(doing, reply),
+        }
+    }
+
+    fn key_in(&self, doing: &str, reply: &Reply) -> Result<SecretString> {
+        #[derive(Deserialize)]
+        struct NewKey {
+            apikey: String,
+        }
+        let NewKey { apikey } = self.parse(doing, reply)?;
+        Ok(apikey.into())
+    }
+}
+
+/// A name as one segment of a path. The names of groups often have slashes.
+fn segment(name: &str) -> String {
+    let encoded = |byte: u8| match byte {
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'_' | b'-' => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    name.bytes().map(encoded).collect()
+}

@@ -1,0 +1,217 @@
+//! Roles, users and assignments in a backup, a restore, a copy and a diff.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use elysiactl::sandbox::{Fault, Rule, Settings, Store, When};
+use serde_json::{Value, json};
+use support::program::{Moment, World};
+
+use crate::fixture::{assert_says, lines};
+
+fn post(world: &World, path: &str, body: &Value) {
+    let path = format!("/v1/{path}");
+    let reply = support::post(world.sandbox.addr(), &path, &body.to_string());
+    assert!(reply.starts_with("HTTP/1.1 20"), "{reply}");
+}
+
+fn add_role(world: &World, name: &str, action: &str, collection: &str) {
+    let permission = json!({"action": action, "data": {"collection": collection}});
+    let role = json!({"name": name, "permissions": [permission]});
+    post(world, "authz/roles", &role);
+}
+
+fn with_roles() -> World {
+    let world = World::over(Settings::default(), Store::new());
+    world.store().enable_roles();
+    world
+}
+
+/// A server with `Article`, two roles, an active and a deactivated user, and a group; all of it backed up in `out`.
+fn source() -> World {
+    let world = with_roles();
+    world.store().fill("Article", 3, 4, 1);
+    add_role(&world, "reader", "read_data", "Article");
+    add_role(&world, "writer", "create_data", "Art*");
+    for (user, roles) in [
+        ("shop", ["reader", "writer"]),
+        ("old", ["reader", "viewer"]),
+    ] {
+        post(&world, &format!("users/db/{user}"), &json!({}));
+        let body = json!({"roles": roles, "userType": "db"});
+        post(&world, &format!("authz/users/{user}/assign"), &body);
+    }
+    post(&world, "users/db/old/deactivate", &json!({}));
+    let body = json!({"roles": ["reader"], "groupType": "oidc"});
+    post(&world, "authz/groups/team%2Fa/assign", &body);
+    let ended = world.run("col backup Article -o out --with-access").with(0);
+    assert_says(&ended, "2 roles, 2 users and 5 assignments");
+    world
+}
+
+fn restore(source: &World) -> String {
+    let from = source.at("out");
+    format!("col restore --from {from} --run latest --with-access")
+}
+
+fn diff(source: &World, target: &World, name: &str) -> String {
+    let (url, grpc) = (target.sandbox.url(), target.sandbox.grpc_url());
+    let words = format!("--target-url {url} --target-grpc-url {grpc} --with-access");
+    let ended = source.run(&format!("col diff Article {name} {words}"));
+    let found = ended.stdout.lines().filter(|it| it.contains("of access"));
+    let found = found.collect::<Vec<_>>().join("\n");
+    ended.with(if found.is_empty() { 0 } else { 13 });
+    found
+}
+
+/// The file has exactly the keys that work, and no other file or output has them.
+#[track_caller]
+fn assert_keys(world: &World, target: &World, printed: &str) {
+    let path = world.at("keys.json");
+    let keys: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    let [shop, old] = ["shop", "old"].map(|user| target.store().key_of(user).unwrap());
+    assert_eq!(keys, json!({"shop": shop, "old": old}));
+    let mode = std::fs::metadata(path).unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+    assert!(!printed.contains(&shop));
+    let mut folders = vec![world.path().to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(folder).unwrap().flatten() {
+            match std::fs::read(entry.path()) {
+                Ok(_) if entry.file_name() == "keys.json" => {}
+                Ok(bytes) => assert!(!String::from_utf8_lossy(&bytes).contains(&shop)),
+                Err(_) => folders.extend(Some(entry.path()).filter(|it| it.is_dir())),
+            }
+        }
+    }
+}
+
+#[test]
+fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
+    let (source, target) = (source(), with_roles());
+    let restore = format!("{} --new-keys-to keys.json", restore(&source));
+    let planned = target.run(&format!("{restore} --dry-run --json")).with(0);
+    let added = &lines(&planned, "plan")[0]["access_added"];
+    assert_eq!(added.as_array().unwrap().len(), 9);
+    assert_eq!(target.store().key_of("shop"), None);
+
+    let ended = target.run(&format!("{restore} -vv")).with(0);
+    assert_says(&ended, "added 2 roles, 2 users, 5 assignments");
+    assert_keys(&target, &target, &format!("{ended:?}"));
+    assert_eq!(diff(&source, &target, "Article"), "");
+    let archive = source.at(&format!("out/{}", source.archives("out")[0]));
+    let words = format!("col diff {archive} Article --with-access");
+    target.run(&words).with(0);
+    add_role(&target, "more", "delete_data", "*");
+    let found = target.run(&words).with(13).stdout;
+    assert!(found.contains("role `more` is only in B"), "{found}");
+}
+
+#[test]
+fn users_wait_for_a_file_for_their_keys() {
+    let (source, target) = (source(), with_roles());
+    let ended = target.run(&restore(&source)).with(3);
+    assert_says(&ended, "only with --new-keys-to");
+    assert_eq!(target.store().count("Article"), 3);
+    assert!(diff(&source, &target, "Article").contains("user `shop` is only in A"));
+    let again = format!("{} --resume --new-keys-to keys.json", restore(&source));
+    target.run(&again).with(0);
+    assert_keys(&target, &target, "");
+    assert_eq!(diff(&source, &target, "Article"), "");
+}
+
+#[test]
+fn a_copy_lets_permissions_follow_the_new_name_and_removes_nothing() {
+    let (source, target) = (source(), with_roles());
+    add_role(&target, "reader", "delete_data", "Other");
+    let (url, grpc) = (target.sandbox.url(), target.sandbox.grpc_url());
+    let words = format!("col copy Article New --target-url {url} --target-grpc-url {grpc}");
+    let ended = source.run(&format!("{words} --with-access --new-keys-to keys.json"));
+    let ended = ended.with(0);
+    assert_says(&ended, "only the target has permission `delete_data`");
+    assert_keys(&source, &target, &format!("{ended:?}"));
+    let found = diff(&source, &target, "New");
+    assert_eq!(found.lines().count(), 1, "{found}");
+    assert!(found.contains("`Other` in role `reader` is only in B"));
+}
+
+#[test]
+fn no_key_is_lost_with_a_kill_or_a_reply() {
+    let source = source();
+    let restore = format!("{} --new-keys-to keys.json", restore(&source));
+    for (path, requests) in [("/v1/users/db/", 3), ("/v1/authz/roles", 2)] {
+        for number in 1..=requests {
+            for moment in [Moment::Before, Moment::After] {
+                let target = with_roles();
+                target.run_killed(&restore, number, ("POST", path), moment);
+                let job = target.unfinished().unwrap();
+                target.run(&format!("jobs resume {job}")).with(0);
+                assert_keys(&target, &target, "");
+                assert_eq!(diff(&source, &target, "Article"), "");
+            }
+        }
+    }
+    let target = with_roles();
+    let lost = Rule::new(
+        "POST",
+        "/v1/users/db/shop",
+        When::Nth(1..=1),
+        Fault::ResetAfter,
+    );
+    target.sandbox.faults().add(lost);
+    target.run(&restore).with(0);
+    assert_keys(&target, &target, "");
+}
+
+#[test]
+fn a_backup_that_is_resumed_by_its_id_has_the_roles() {
+    let source = source();
+    add_role(&source, "later", "read_data", "*");
+    let backup = "col backup Article -o second --with-access";
+    source.run_killed(backup, 1, ("GET", "/v1/objects"), Moment::After);
+    let job = source.unfinished().unwrap();
+    source.run(&format!("jobs resume {job}")).with(0);
+    let words = "col diff --from second latest Article --with-access";
+    source.run(words).with(0);
+    source.run(&words.replace("second", "out")).with(13);
+}
+
+#[test]
+fn what_cannot_work_is_refused_before_any_effect() {
+    let source = source();
+    let restore = restore(&source);
+    let refused = |world: &World, words: &str, code, reason: &str| {
+        let before = world.writes();
+        assert_says(&world.run(words).with(code), reason);
+        assert_eq!(world.writes(), before, "{words}");
+        assert_eq!(world.unfinished(), None, "{words}");
+    };
+    let plain = World::with(1);
+    let backup = "col backup --all -o new --with-access";
+    refused(&plain, backup, 14, "RBAC is not enabled");
+    let renamed = format!("{restore} --name New");
+    refused(&plain, &renamed, 14, "RBAC is not enabled");
+    assert!(!plain.path().join("new").exists());
+
+    for (path, action) in [
+        ("/v1/authz/roles/", "read_roles"),
+        ("/v1/users/db/", "read_users"),
+    ] {
+        let rule = Rule::new("GET", path, When::Always, support::status(403));
+        source.sandbox.faults().add(rule);
+        refused(&source, backup, 12, action);
+        source.sandbox.faults().clear();
+    }
+    let piped = "col backup Article -o - --with-access";
+    refused(&source, piped, 2, "needs a folder");
+
+    let target = with_roles();
+    std::fs::write(target.at("notes"), "mine").unwrap();
+    let keys_to = |file: &str| format!("{restore} --new-keys-to {file}");
+    refused(&target, &keys_to("notes"), 2, "not a file with keys");
+    refused(&target, &keys_to("-"), 2, "never printed");
+    std::fs::write(target.at("used"), r#"{"shop": "of another server"}"#).unwrap();
+    refused(&target, &keys_to("used"), 2, "has a key of `shop`");
+    source.run("col backup Article -o bare").with(0);
+    let bare = format!("col restore --from {} latest", source.at("bare"));
+    refused(&target, &format!("{bare} --with-access"), 10, "no roles");
+}
