@@ -7,6 +7,9 @@ use uuid::Uuid;
 use crate::sandbox::store::class::{Class, Objects};
 use crate::sandbox::store::object::Object;
 
+/// For a multi-vector with the cosine distance, the server normalises the rows of the query and not the stored ones.
+const DOT_OF_UNIT_QUERY: &str = "dot of a unit query";
+
 /// What a search is near to.
 pub(in crate::sandbox) struct NearVector {
     /// Empty for the vector without a name.
@@ -26,10 +29,11 @@ impl NearVector {
             "" => &class.definition["vectorIndexConfig"],
             name => &class.definition["vectorConfig"][name]["vectorIndexConfig"],
         };
+        let multi = &settings["multivector"];
         let metric = match settings["distance"].as_str().unwrap_or("cosine") {
-            "cosine" => "cosine",
-            _ if settings["multivector"]["enabled"] == true => "dot",
-            metric => metric,
+            metric if multi["enabled"] != true => metric,
+            "cosine" if multi["muvera"]["enabled"] != true => DOT_OF_UNIT_QUERY,
+            _ => "dot",
         };
         let measured = objects.iter().filter_map(|(id, object)| {
             let rows = self.rows_of(object)?;
@@ -69,6 +73,7 @@ fn distance(metric: &str, one: &[f32], two: &[f32]) -> f64 {
     match metric {
         "cosine" => 1.0 - dot / f64::sqrt(norms.0 * norms.1).max(f64::MIN_POSITIVE),
         "dot" => -dot,
+        DOT_OF_UNIT_QUERY => -dot / norms.0.sqrt().max(f64::MIN_POSITIVE),
         _ => sum,
     }
 }

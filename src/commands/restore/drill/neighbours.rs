@@ -32,8 +32,15 @@ impl Distance {
         })
     }
 
-    /// Must be applied to both vectors before [`Distance::between`].
+    /// Must be applied to a stored vector before it is offered. The server takes the rows of a multi-vector as they are.
     pub fn prepare(self, vector: &mut Embedding) {
+        if vector.row_length.is_none() {
+            self.prepare_query(vector);
+        }
+    }
+
+    /// Must be applied to a query before it is sent: the server normalises its rows only without MUVERA.
+    pub fn prepare_query(self, vector: &mut Embedding) {
         if self != Distance::Cosine {
             return;
         }
@@ -90,8 +97,7 @@ pub(super) struct Search {
 }
 
 impl Search {
-    pub fn new(key: Key, mut vector: Embedding, distance: Distance, found: &[ObjectId]) -> Self {
-        distance.prepare(&mut vector);
+    pub fn new(key: Key, vector: Embedding, distance: Distance, found: &[ObjectId]) -> Self {
         let others = found.iter().filter(|id| **id != key.id);
         Search {
             found: others.take(NEIGHBOURS).map(|id| (*id, None)).collect(),

@@ -119,8 +119,9 @@ pub(super) async fn measure(
     scan(session, source, &mut indexes, sample).await?;
     indexes.retain(|_, index| !index.sample.is_empty());
     for (vector, index) in &mut indexes {
-        for (key, query) in std::mem::take(&mut index.sample).into_values() {
+        for (key, mut query) in std::mem::take(&mut index.sample).into_values() {
             session.stop.check()?;
+            index.distance.prepare_query(&mut query);
             let request = Nearest {
                 collection: &collection,
                 tenant: &key.tenant,
