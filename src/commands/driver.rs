@@ -345,14 +345,27 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// Fails unless every answer is yes.
+    /// Fails unless every answer is yes. If nobody can answer, all questions are shown, and the error has all hints.
     pub async fn ask(&self, questions: &[Question]) -> Result<()> {
-        if let Some(confirm) = self.confirm {
-            for question in questions {
-                confirm.confirm(question).await?;
+        let Some(confirm) = self.confirm else {
+            return Ok(());
+        };
+        let (mut refusal, mut hints) = (None, BTreeSet::new());
+        for question in questions {
+            match confirm.confirm(question).await {
+                Err(error) if error.kind() == Kind::Declined && !confirm.can_ask() => {
+                    hints.extend(error.hint().map(str::to_owned));
+                    refusal.get_or_insert(error);
+                }
+                answer => answer?,
             }
         }
-        Ok(())
+        match refusal {
+            Some(error) if hints.len() > 1 => {
+                Err(error.with_hint(Vec::from_iter(hints).join("; ")))
+            }
+            refusal => refusal.map_or(Ok(()), Err),
+        }
     }
 
     /// Opens the unfinished job. From now on it has the request of this run.

@@ -242,10 +242,7 @@ impl Session {
         let outcome = Box::pin(engine::run(verb, folder.clone(), opened, &context)).await;
         match outcome {
             Ok(summary) => {
-                // A clear that re-creates the collection has no batches; only its summary has the counts.
-                let state = folder.update_state(|state| state.tally = summary.tally)?;
-                folder.write_report(&report::of_job(&state, &summary))?;
-                folder.delete_journal()?;
+                report::conclude(&folder, &summary)?;
                 self.reporter.event(&Event::Finished {
                     job: folder.id(),
                     summary: &summary,

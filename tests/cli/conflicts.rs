@@ -252,7 +252,7 @@ fn a_backup_of_a_recreated_collection_is_not_resumed() {
         &format!("{BACKUP} --resume"),
         8,
         "error: job JOB cannot continue: collection `Article` was deleted and re-created\n  \
-         kept: nothing was changed by this run\n  \
+         kept: the job is unchanged\n  \
          hint: pass --restart to start over with the current collection; if there is none, run `elysiactl jobs cancel JOB --state-dir STATE`\n",
     );
     world.run(&format!("{BACKUP} --restart")).with(0);

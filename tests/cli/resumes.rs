@@ -389,3 +389,76 @@ fn a_run_waits_for_a_lost_server_only_once() {
     paste(&world, &ended, "elysiactl jobs resume").with(0);
     assert_eq!(world.archives("out").len(), 3);
 }
+
+#[test]
+fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_unfinished() {
+    let world = three_collections();
+    let words = "col backup NightB -o out --batch-size 10 --workers 1";
+    interrupted(&world, "NightB", world.command(words));
+    let ended = world.run("col backup Night* -o out --verify").with(8);
+    for words in [
+        "(`NightB`); finished: NightA, NightC\n",
+        "verify the archive of `NightA`\n",
+        "compare objects of `NightC`\n",
+    ] {
+        assert!(ended.stderr.contains(words), "{words}: {ended:#?}");
+    }
+    let listed = world.run("jobs ls --unfinished --json").with(0).json();
+    let run = listed.iter().find(|line| line["type"] == "run").unwrap();
+    assert_eq!(run["status"], "failed");
+}
+
+#[test]
+fn a_job_that_was_killed_at_its_last_moment_gets_its_report_and_loses_its_lease() {
+    for is_resumed in [true, false] {
+        let world = three_collections();
+        let (out, (send, lease)) = (world.path().join("out"), std::sync::mpsc::channel());
+        let folder = out.clone();
+        world.at_request(4, ("GET", "/v1/objects?class=NightA"), move || {
+            let mut paths = std::fs::read_dir(folder)
+                .unwrap()
+                .map(|it| it.unwrap().path());
+            let path = paths.find(|it| it.extension().is_some_and(|it| it == "lease"));
+            send.send(path.map(|path| (std::fs::read(&path).unwrap(), path)))
+                .unwrap();
+        });
+        let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast --verify";
+        let ended = interrupted(&world, "NightB", world.command(words));
+        let ((bytes, lease), archive) = (lease.recv().unwrap().unwrap(), &world.archives("out")[0]);
+        let papers = ["report", "verified"].map(|it| out.join(format!(".{archive}.{it}.json")));
+        let report = std::fs::read_to_string(&papers[0]).unwrap();
+        std::fs::write(&lease, bytes).unwrap();
+        papers
+            .iter()
+            .for_each(|it| std::fs::remove_file(it).unwrap());
+        if is_resumed {
+            paste(&world, &ended, "elysiactl jobs resume").with(0);
+        } else {
+            world.run("col backup NightA -o out").with(0);
+        }
+        assert!(!lease.exists() && papers[1].exists(), "{is_resumed}");
+        assert_eq!(std::fs::read_to_string(&papers[0]).unwrap(), report);
+    }
+}
+
+#[test]
+fn a_refused_restart_shows_all_its_questions() {
+    let world = three_collections();
+    world.run("col backup Night* -o out").with(0);
+    let words = "col restore out/Night* --name-suffix Copy --batch-size 10 --workers 1";
+    world.run_killed(words, 13, ("POST", "/v1/batch/objects"), Moment::Before);
+    let ended = world.run(&format!("{words} --restart")).with(15);
+    assert_eq!(ended.stderr.matches("cannot ask:").count(), 3, "{ended:#?}");
+}
+
+#[test]
+fn a_deleted_folder_is_not_blamed_on_another_run() {
+    let world = World::with(200);
+    let ended = interrupted(&world, "Article", world.command(BACKUP));
+    std::fs::remove_dir_all(world.path().join("out")).unwrap();
+    let ended = paste(&world, &ended, "elysiactl jobs resume").with(0);
+    assert!(
+        ended.stderr.contains("was deleted; the backup starts over"),
+        "{ended:#?}"
+    );
+}

@@ -325,9 +325,9 @@ fn a_run_that_was_replaced_stops_and_its_job_starts_over() {
         let error = ended.stderr.find("error: ").unwrap();
         assert_eq!(
             &ended.stderr[error..],
-            "error: another run took over the backup into `out`, because this run was inactive for too long\n  \
-             kept: nothing; the other run deleted the unfinished archive\n  \
-             hint: once that run has ended, start over with --resume\n"
+            "error: the backup into `out` has lost its lease: the file was deleted, or another run took over because this one was inactive for too long\n  \
+             kept: nothing; an unfinished archive without its lease cannot be completed\n  \
+             hint: once no other run writes there, start over with --resume\n"
         );
         assert_eq!(
             (world.archives("out"), world.hidden("out")),
@@ -336,7 +336,7 @@ fn a_run_that_was_replaced_stops_and_its_job_starts_over() {
         let job = world.unfinished().unwrap();
         let ended = world.run(&format!("{words} --resume")).with(0);
         let warning = format!(
-            "warning: another run deleted the unfinished archive of job {job}; the backup starts over\n"
+            "warning: the unfinished archive of job {job} was deleted; the backup starts over\n"
         );
         assert!(ended.stderr.contains(&warning), "{ended:#?}");
         assert_eq!(

@@ -40,7 +40,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     let (all, mut runs) = (commands::list_jobs(&state)?, RunState::all(&state)?);
     let is_shown = |status: &str| !args.unfinished || !matches!(status, "done" | "failed");
     let jobs = all.iter().filter(|job| is_shown(commands::status(job)));
-    runs.retain(|it| !args.unfinished || it.status(&all) == RunStatus::Unfinished);
+    runs.retain(|it| !args.unfinished || it.status(&all) != RunStatus::Done);
     if run.invocation.cli.output.json {
         for job in jobs {
             run.screen.data_of("job", String::new, members(job))?;

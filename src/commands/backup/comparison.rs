@@ -30,7 +30,7 @@ impl Backup<'_> {
                 _ => Err(error),
             })?;
         self.session.reporter.event(&Event::Stage {
-            doing: "verify the archive",
+            doing: &format!("verify the archive of `{}`", self.request.collection),
         });
         let archive = match self.read_back(facts).await {
             Err(error) if is_damage(&error) => return Ok(damaged(&error)),

@@ -84,15 +84,15 @@ impl Backup<'_> {
             return Ok(Compared::default());
         }
         let has_changed = counts[1] != counts[2] || !self.selection.selects_objects();
-        self.session.reporter.event(&Event::Stage {
-            doing: match has_changed {
-                _ if is_open => {
-                    "compare ids, because the counts do not prove that the replica was complete"
-                }
-                true => "compare ids, because the collection changed while it was read",
-                false => "compare ids, to check that every selected object is in the archive",
-            },
-        });
+        let why = if is_open {
+            "because the counts do not prove that the replica was complete"
+        } else if has_changed {
+            "because the collection changed while it was read"
+        } else {
+            "to check that every selected object is in the archive"
+        };
+        let doing = &format!("compare ids of `{name}`, {why}");
+        self.session.reporter.event(&Event::Stage { doing });
         let archive = self.unfinished_archive(facts)?.sealed()?;
         // Over REST, to check what was read over gRPC independently. The counts show whether it is faster to request
         // single ids.

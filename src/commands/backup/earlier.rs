@@ -111,7 +111,7 @@ impl BackupOperation<'_> {
     }
 }
 
-/// True if another run deleted the unfinished archive: it deletes the lease, too. Any other loss leaves the lease.
+/// True if the unfinished archive was deleted together with its lease, by another run or with the whole folder.
 pub(super) fn was_swept(storage: &dyn Storage, state: &State) -> Result<bool> {
     let Some(archive) = ARCHIVE.of(state)?.filter(|_| !is_published(state)) else {
         return Ok(false);

@@ -4,19 +4,19 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use crate::archive::{Archive, Selection};
-use crate::commands::backup::lease::Lease;
+use crate::commands::backup::lease::{self, Lease};
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{BackupOptions, archive_name};
 use crate::commands::backups::record;
 use crate::commands::identity::Guard;
 use crate::commands::obligations;
-use crate::commands::session::Session;
 use crate::commands::session::report;
 use crate::commands::session::report::Account;
+use crate::commands::session::{Session, is_published};
 use crate::commands::source::SourceState;
 use crate::commands::tenants::activation::ActivatingSource;
 use crate::commands::verify::stage;
-use crate::error::{IoContext, Result};
+use crate::error::{IoContext, Kind, Result};
 use crate::job::{Summary, Verdict};
 use crate::journal::{JobFolder, State};
 use crate::model::Tenant;
@@ -41,11 +41,57 @@ pub(super) struct Backup<'a> {
     pub(super) stream: OnceLock<Arc<Stream>>,
 }
 
-impl Backup<'_> {
+/// A backup whose job is done. Its lease is removed after the files beside its archive are written.
+pub(super) struct FinishedBackup<'a> {
+    pub(super) session: &'a Session,
+    pub(super) storage: &'a Arc<dyn Storage>,
+    pub(super) folder: &'a JobFolder,
+    pub(super) stream: Option<&'a Arc<Stream>>,
+}
+
+/// Does what is left of a finished job that still has its lease, because its process was killed at the last moment.
+pub(in crate::commands) fn complete_if_killed(
+    session: &Session,
+    storage: &Arc<dyn Storage>,
+    job: &State,
+) {
+    let (id, collection) = (&job.job, job.collection());
+    let complete = || {
+        if !storage.exists(&lease::key(collection, id))? {
+            return Ok(());
+        }
+        let folder = &session.state.open_job(id)?;
+        if is_published(job) && storage.exists(&archive_name(folder)?)? {
+            let finished = FinishedBackup {
+                session,
+                storage,
+                folder,
+                stream: None,
+            };
+            finished.complete(&report::summary_of_finished(folder)?)?;
+        }
+        lease::remove(storage, collection, id)
+    };
+    // A locked job is doing this itself.
+    if let Some(error) = complete().err().filter(|it| it.kind() != Kind::Locked) {
+        session.warn(&format!(
+            "the report of job {id} is not beside its archive: {error}"
+        ));
+    }
+}
+
+impl FinishedBackup<'_> {
+    /// Writes the report, the catalogue and the files beside the archive. May be repeated.
+    pub(super) fn complete(&self, summary: &Summary) -> Result<()> {
+        self.complete_report(summary)?;
+        self.put_papers_beside()?;
+        self.record(summary)
+    }
+
     /// Writes the report and the list of unreadable objects next to the archive, as hidden files, so that patterns for
     /// archives do not match them.
-    pub(super) fn put_papers_beside(&self) -> Result<()> {
-        let name = archive_name(&self.folder)?;
+    fn put_papers_beside(&self) -> Result<()> {
+        let name = archive_name(self.folder)?;
         if let Some(report) = self.folder.report()? {
             let key = format!(".{name}.report.json");
             self.storage.put(&key, report.as_bytes())?;
@@ -61,9 +107,9 @@ impl Backup<'_> {
 
     /// Adds the archive to the catalogue, and its verification to the files beside it. The backup is complete without
     /// either.
-    pub(super) fn record(&self, summary: &Summary) -> Result<()> {
+    fn record(&self, summary: &Summary) -> Result<()> {
         let is_verified = stage::WANTED.is_in(&self.folder.state()?);
-        let name = archive_name(&self.folder)?;
+        let name = archive_name(self.folder)?;
         let recorded = Archive::open_in(self.storage.clone(), &name).and_then(|archive| {
             match summary.verdict {
                 Verdict::Complete if is_verified => record::verified(&archive, true)?,
@@ -79,6 +125,25 @@ impl Backup<'_> {
         Ok(())
     }
 
+    /// Adds the parts of the report that depend on the archive.
+    fn complete_report(&self, summary: &Summary) -> Result<()> {
+        stage::complete_report(self.folder)?;
+        let name = archive_name(self.folder)?;
+        let archive = match Archive::open_in(self.storage.clone(), &name) {
+            // The verification has already reported that the archive cannot be opened.
+            Err(_) if summary.verdict == Verdict::Different => return Ok(()),
+            archive => archive?,
+        };
+        let all = Selection::default();
+        let mut account = Account::of(&archive, &all, summary.notes.clone());
+        if let Some((trailer, seal)) = self.stream.and_then(|stream| stream.sealed.get()) {
+            (account.trailer, account.seal) = (Some(trailer), seal);
+        }
+        report::complete(self.folder, &account)
+    }
+}
+
+impl Backup<'_> {
     /// The source that reads the collection and activates inactive tenants while it reads them.
     pub(super) fn source(
         &self,
@@ -108,22 +173,5 @@ impl Backup<'_> {
     pub(super) async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
         let ends = (&*self.folder, &*self.client);
         obligations::settle_after(outcome, self.session, ends, &self.guard).await
-    }
-
-    /// Adds the parts of the report that depend on the archive.
-    pub(super) fn complete_report(&self, summary: &Summary) -> Result<()> {
-        stage::complete_report(&self.folder)?;
-        let name = archive_name(&self.folder)?;
-        let archive = match Archive::open_in(self.storage.clone(), &name) {
-            // The verification has already reported that the archive cannot be opened.
-            Err(_) if summary.verdict == Verdict::Different => return Ok(()),
-            archive => archive?,
-        };
-        let all = Selection::default();
-        let mut account = Account::of(&archive, &all, summary.notes.clone());
-        if let Some((trailer, seal)) = self.stream.get().and_then(|stream| stream.sealed.get()) {
-            (account.trailer, account.seal) = (Some(trailer), seal);
-        }
-        report::complete(&self.folder, &account)
     }
 }

@@ -38,7 +38,8 @@ use crate::storage::{self, Storage};
 use crate::weaviate::{Client, Role};
 pub(super) use discard::cancel;
 use discard::discard;
-use job::Backup;
+pub(super) use job::complete_if_killed;
+use job::{Backup, FinishedBackup};
 use lease::{Lease, LeaseRequest};
 pub(super) use next_backup::{Follow, is_recent};
 use plan::{describe_size, plan};
@@ -204,6 +205,7 @@ impl Operation for BackupOperation<'_> {
             selection,
             ..
         } = planned;
+        plan::warn_of_missing_targets(session, client, &found.definition).await?;
         let mut selected = None;
         if !request.schema_only {
             let collection = (client, &request.collection);
@@ -223,6 +225,7 @@ impl Operation for BackupOperation<'_> {
     async fn check(&mut self, planned: &BackupPlan, _: Option<&Earlier>) -> Result<()> {
         let (session, request, client) = (self.session, self.request, &self.client);
         let BackupPlan { found, seen, .. } = planned;
+        plan::warn_of_missing_targets(session, client, &found.definition).await?;
         let mut plan = plan(request, client, found, (seen, None));
         blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
             .await?;
@@ -243,7 +246,7 @@ impl Operation for BackupOperation<'_> {
         let state = &earlier.state;
         if earlier::was_swept(&*self.storage, state)? {
             return Ok(Fate::Replaced(Some(format!(
-                "another run deleted the unfinished archive of job {}; the backup starts over",
+                "the unfinished archive of job {} was deleted; the backup starts over",
                 state.job
             ))));
         }
@@ -336,9 +339,13 @@ impl Operation for BackupOperation<'_> {
             .await;
         verb.put_tenants_back(&outcome).await?;
         if let Ok(summary) = &outcome {
-            verb.complete_report(summary)?;
-            verb.put_papers_beside()?;
-            verb.record(summary)?;
+            let finished = FinishedBackup {
+                session,
+                storage,
+                folder: &verb.folder,
+                stream: verb.stream.get(),
+            };
+            finished.complete(summary)?;
         }
         let Backup {
             lease,

@@ -11,9 +11,11 @@ use crate::commands::session::estimate;
 use crate::commands::session::estimate::{Cost, Spelling};
 use crate::commands::source::{Inactive, SourceState};
 use crate::count::grouped;
+use crate::error::{Kind, Result};
 use crate::event::Plan;
+use crate::model::Definition;
 use crate::pipe::{Selection, Sink};
-use crate::weaviate::{Client, CollectionSource};
+use crate::weaviate::{Client, Collection, CollectionSource};
 
 /// The plan; `selected` is the number of objects that match the selection, if they were counted.
 pub(super) fn plan(
@@ -63,6 +65,30 @@ pub(super) fn plan(
     }
     plan.field("protocol", seen.plan);
     plan
+}
+
+/// Warns of each property that refers to a deleted collection, because a restore will refuse it.
+pub(super) async fn warn_of_missing_targets(
+    session: &Session,
+    client: &Client,
+    definition: &Definition,
+) -> Result<()> {
+    let (name, policy) = (definition.name()?, session.context().policy);
+    for property in definition.references()? {
+        for target in property.targets().iter().filter(|target| **target != name) {
+            let look = || client.collection(target);
+            match policy.run("find a referenced collection", look).await {
+                Ok(Collection::Missing) => session.warn(&format!(
+                    "property `{}` of `{name}` refers to `{target}`, which does not exist; a restore needs that collection, or must leave the property out",
+                    property.name
+                )),
+                Err(error) if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) => return Err(error),
+                // The key need not be allowed to see other collections.
+                _ => {}
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Estimates the size from a few objects, as far as their parts are selected.

@@ -61,7 +61,7 @@ impl Member<'_> {
     /// Counts what differs between source and target.
     pub async fn compare(&self, job: &Job, facts: &MemberFacts) -> Result<Changes> {
         self.session.reporter.event(&Event::Stage {
-            doing: "compare the ids of source and target",
+            doing: &format!("compare the ids of `{}` with its source", self.target.name),
         });
         self.source_guard.check().await?;
         self.target.guard.check().await?;

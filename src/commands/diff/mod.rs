@@ -165,7 +165,7 @@ async fn plan_and_compare(
     if wanted.is_definition_compared {
         definition::compare((&one, &two), &names, &scope, wanted.limit, &mut found)?;
     }
-    let doing = "compare objects";
+    let doing = &format!("compare objects of `{}`", one.definition.name()?);
     session.reporter.event(&Event::Stage { doing });
     let ends = Ends {
         one,

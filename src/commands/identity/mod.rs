@@ -324,5 +324,5 @@ pub(super) fn refused(state: &State, why: &str) -> Error {
         Kind::Mismatch,
         format!("job {} cannot continue: {why}", state.job),
     )
-    .with_kept("nothing was changed by this run")
+    .with_kept("the job is unchanged")
 }

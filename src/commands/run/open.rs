@@ -158,6 +158,11 @@ impl<'a> Run<'a> {
                     continue;
                 }
             };
+            if let Work::Backup(all) = &driver.request.work
+                && let Ok(storage) = all[number].storage(session)
+            {
+                backup::complete_if_killed(session, &storage, job);
+            }
             let still_holds = match &driver.request.work {
                 Work::Backup(all) => is_backed_up(session, &all[number], job)?,
                 Work::Clear(all) => is_cleared(driver, &all[number], job)?,
@@ -196,6 +201,9 @@ impl<'a> Run<'a> {
         let (code, jobs) = (outcomes.exit_code(), self.session.state.jobs()?);
         if !is_resumable(code) && self.state.members(&jobs).next().is_none() {
             return self.folder.remove();
+        }
+        if !is_resumable(code) {
+            outcomes.name_the_finished();
         }
         let has_job = |name: &str| {
             self.state
@@ -273,7 +281,7 @@ fn check_address<'a>(session: &Session, run: &'a RunState, here: &str) -> Result
         "run {id} cannot continue: it belongs to {address}, and this run connects to {here}"
     );
     Err(Error::new(Kind::Mismatch, message)
-        .with_kept("nothing was changed by this run")
+        .with_kept("the run is unchanged")
         .with_hint(format!(
             "pass --url {address}; pass --moved only if the same server now has the address {here}"
         )))

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::commands::backups::{PrunePlan, PrunedArchives};
 use crate::commands::restore::drill::DrillResult;
 use crate::commands::session::Outcome;
+use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 
@@ -58,6 +59,16 @@ impl Outcomes {
                     reporter.event(&Event::Warning(&format!("`{failed}` failed: {earlier}")));
                 }
             }
+        }
+    }
+
+    /// What the last error says is kept holds for its collection alone; adds the others.
+    pub(super) fn name_the_finished(&mut self) {
+        let names: Vec<&str> = self.finished.iter().map(|(name, _)| &**name).collect();
+        if let Some((subject, error)) = self.error.take_if(|_| !names.is_empty()) {
+            let own = error.kept().map(|kept| format!("{kept} (`{subject}`); "));
+            let kept = format!("{}finished: {}", own.unwrap_or_default(), some_of(&names));
+            self.error = Some((subject, error.with_kept(kept)));
         }
     }
 

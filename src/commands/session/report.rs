@@ -9,7 +9,7 @@ use crate::archive::{Archive, Selection, Trailer};
 use crate::commands::session::rejects::{SameReason, by_reason};
 use crate::engine::Memory;
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::job::{Summary, Verdict};
+use crate::job::{Phase, Summary, Verdict};
 use crate::journal::{JobFolder, State};
 use crate::model::{Tenant, set_member};
 
@@ -171,8 +171,42 @@ pub(in crate::commands) fn write_unfinished(
     add_to_report(folder, "collections", collections)
 }
 
+/// Replaces the journal of a job that is done by its report.
+pub(super) fn conclude(folder: &JobFolder, summary: &Summary) -> Result<()> {
+    // A clear that re-creates the collection has no batches; only its summary has the counts.
+    let state = folder.update_state(|state| state.tally = summary.tally)?;
+    folder.write_report(&of_job(&state, summary))?;
+    folder.delete_journal()
+}
+
+/// How a job has ended, also if it was killed before [`conclude`].
+pub(in crate::commands) fn summary_of_finished(folder: &JobFolder) -> Result<Summary> {
+    #[derive(serde::Deserialize)]
+    struct Report {
+        exit_code: u8,
+        notes: Vec<String>,
+    }
+    let damaged = || Error::new(Kind::JournalDamaged, "the result of the job is missing");
+    let Some(text) = folder.report()? else {
+        let Phase::Done(summary) = folder.open_store()?.job.phase else {
+            return Err(damaged());
+        };
+        return conclude(folder, &summary).map(|()| summary);
+    };
+    let report: Report =
+        serde_json::from_str(&text).map_err(|cause| damaged().with_cause(cause))?;
+    let mut verdicts = [Verdict::Complete, Verdict::Incomplete, Verdict::Different].into_iter();
+    let verdict = verdicts.find(|it| it.exit_code() == report.exit_code);
+    folder.delete_journal()?;
+    Ok(Summary {
+        verdict: verdict.ok_or_else(damaged)?,
+        tally: folder.state()?.tally,
+        notes: report.notes,
+    })
+}
+
 /// The report that every job writes. The verb adds to it afterwards.
-pub(super) fn of_job(state: &State, summary: &Summary) -> String {
+fn of_job(state: &State, summary: &Summary) -> String {
     let report = json!({
         "version": 1,
         "job": state.job,

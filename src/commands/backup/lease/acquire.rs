@@ -10,8 +10,8 @@ use std::time::Instant;
 use jiff::SignedDuration;
 
 use crate::archive::short_name;
-use crate::commands::backup::Session;
 use crate::commands::backup::lease::note::{Note, now, read};
+use crate::commands::backup::{Session, complete_if_killed};
 use crate::commands::session::notes::ARCHIVE;
 use crate::error::{Error, Kind, Result};
 use crate::journal::Listed;
@@ -96,7 +96,8 @@ impl LeaseRequest<'_> {
     ) -> Result<Verdict> {
         if let Some(job) = jobs.iter().find(|job| job.id.as_str() == note.job) {
             // The job ended between its last step and the removal of its lease.
-            if job.state.as_ref().is_ok_and(|state| state.is_done) {
+            if let Some(state) = job.state.as_ref().ok().filter(|state| state.is_done) {
+                complete_if_killed(self.session, self.storage, state);
                 self.storage.remove(key)?;
             }
             return Ok(Verdict::Free);
