@@ -130,10 +130,10 @@ impl<R: Read> Scanner<R> {
         match self.peek_token()? {
             Some(b'"') => self.string(out),
             Some(b'{' | b'[') => self.nested(out),
-            Some(b',' | b':' | b'}' | b']') | None => {
-                let found = self.peek()?;
-                Err(self.unexpected(found))
-            }
+            found @ Some(b'}' | b']') => Err(self.unexpected(found).with_hint(
+                "a value is missing there; JSON allows no comma before a closing bracket",
+            )),
+            found @ (Some(b',' | b':') | None) => Err(self.unexpected(found)),
             Some(_) => self.copy_until(out, |byte| {
                 matches!(
                     byte,
@@ -166,10 +166,15 @@ impl<R: Read> Scanner<R> {
     }
 
     fn check_length(&self, out: &[u8]) -> Result<()> {
-        match out.len() > MAX_LINE {
-            true => Err(damaged(format!("a value is longer than {MAX_LINE} bytes"))),
-            false => Ok(()),
+        if out.len() <= MAX_LINE {
+            return Ok(());
         }
+        let start = self.position() - out.len() as u64;
+        let message = format!(
+            "the value at byte {start} is longer than {} MiB",
+            MAX_LINE >> 20
+        );
+        Err(Error::new(Kind::Incompatible, message))
     }
 
     /// Consumes the next byte and appends it to `out`; the end of the input is an error.

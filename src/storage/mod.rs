@@ -231,11 +231,7 @@ pub struct Stream {
 impl Stream {
     /// A stream over `handle`.
     pub fn new(handle: Box<dyn Handle>) -> Self {
-        Stream::starting_at(handle, 0)
-    }
-
-    pub(crate) fn starting_at(handle: Box<dyn Handle>, offset: u64) -> Self {
-        Stream { handle, offset }
+        Stream { handle, offset: 0 }
     }
 }
 

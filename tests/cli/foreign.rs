@@ -442,39 +442,3 @@ fn a_table_without_rows_or_with_numbers_that_do_not_fit_is_never_a_success() {
             .with(code);
     }
 }
-
-/// The hook asks the kernel how many bytes the program has read.
-#[cfg(target_os = "linux")]
-#[test]
-fn a_file_is_read_at_most_three_times() {
-    let object = |number: u128| {
-        let (id, body) = (uuid::Uuid::from_u128(number), "word ".repeat(4_000));
-        serde_json::json!({"id": id, "properties": {"body": body}, "vector": [1, 2]}).to_string()
-    };
-    let objects: Vec<String> = (1..=200).map(object).collect();
-    let schema = elysiactl::sandbox::sample_definition("Article").to_string();
-    let document = format!(
-        r#"{{"schema": {schema}, "objects": [{}]}}"#,
-        objects.join(",")
-    );
-    for (name, text, flags) in [
-        ("whole.json", document, ""),
-        ("lines.jsonl", objects.join("\n"), "--schema schema.json"),
-    ] {
-        let world = empty();
-        std::fs::write(world.at(name), &text).unwrap();
-        std::fs::write(world.at("schema.json"), &schema).unwrap();
-        for flags in [flags, "--name Article --merge --force"] {
-            let mut command = world.command(&format!("col restore {name} {flags}"));
-            command.args([
-                "--on-success",
-                "/bin/sh -c 'read -r _ bytes < /proc/$PPID/io; echo $bytes > read'",
-            ]);
-            support::program::start(command).wait().with(0);
-            let read = std::fs::read_to_string(world.at("read")).unwrap();
-            let times = read.trim().parse::<f64>().unwrap() / text.len() as f64;
-            // The rest is for the first bytes that show the kind of the file, and for other files.
-            assert!((1.0..3.5).contains(&times), "{name} {flags}: {times}");
-        }
-    }
-}

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use arrow_array::builder::{Int8Builder, ListBuilder};
+use arrow_array::builder::{Int8Builder, ListBuilder, StringBuilder};
+use arrow_array::types::{Float32Type, Int64Type};
 use arrow_array::{
-    ArrayRef, BinaryArray, Date32Array, FixedSizeBinaryArray, Float64Array, Int64Array, NullArray,
-    RecordBatch, StringArray, TimestampMicrosecondArray,
+    ArrayRef, BinaryArray, BooleanArray, Date32Array, FixedSizeBinaryArray, Float64Array,
+    Int64Array, ListArray, NullArray, RecordBatch, StringArray, TimestampMicrosecondArray,
 };
 use elysiactl::sandbox::{Settings, Store};
 use parquet::arrow::ArrowWriter;
@@ -90,6 +91,8 @@ fn a_cell_arrives_exactly_or_costs_one_object_and_names_the_cause() {
         ("int", "9007199254740992", Ok(json!(9007199254740992_u64))),
         ("int", "9007199254740993", Err("would be rounded")),
         ("int", "1.000", Err("ambiguous")),
+        ("int", "\u{2212}3", Ok(json!(-3))),
+        ("int", "(3)", Err("without units or brackets")),
         ("number", ".5", Ok(json!(0.5))),
         ("number", "1.000000000000000056e-01", Ok(json!(0.1))),
         (
@@ -119,6 +122,8 @@ fn a_cell_arrives_exactly_or_costs_one_object_and_names_the_cause() {
             Ok(json!(["a b", "c,d", "1.50"])),
         ),
         ("number[]", "[1.  2.5\n 1.e-01]", Ok(json!([1, 2.5, 0.1]))),
+        ("text[]", "{',it's}", Ok(json!(["'", "it's"]))),
+        ("text[]", "{'a, b'}", Err("a set of Python")),
         ("number[]", "[1,5 2,5]", Err("not a list")),
         ("number[]", "[1. ... 2.]", Err("lost numbers")),
     ];
@@ -205,6 +210,56 @@ fn every_column_has_a_target_or_the_file_is_refused() {
             "Plants,\nid,title\n@,Moss",
             "",
             Err((14, "(`Plants`) is not a header")),
+        ),
+        (
+            "a.csv",
+            "# From: shop\n# Day: 5\n#\nid;title\n@;Moss",
+            "",
+            Err((14, "above line 4")),
+        ),
+        (
+            "a.csv",
+            "Keys,Texts\nid,title\n@,Moss",
+            "",
+            Err((14, "above line 2")),
+        ),
+        (
+            "a.tsv",
+            "```tsv\nid\ttitle\n@\tMoss\n```",
+            "",
+            Err((14, "above line 2")),
+        ),
+        (
+            "a.csv",
+            "By,me\n\nTitle,collection\nMoss,a",
+            "--derive-ids",
+            Err((14, "above line 3")),
+        ),
+        (
+            "a.csv",
+            "title\nid",
+            "--derive-ids",
+            Ok(json!({"title": "id"})),
+        ),
+        ("a.csv", "title\nMoss", "", Err((14, "pass --derive-ids"))),
+        (
+            "a.json",
+            "```json\n[]\n```",
+            "",
+            Err((14, "Markdown fence")),
+        ),
+        ("a.json", "// mine\n[]", "", Err((14, "a comment"))),
+        (
+            "a.json",
+            r#"[{"id":"@"},]"#,
+            "",
+            Err((13, "no comma before")),
+        ),
+        (
+            "a.jsonl",
+            r#"{"id":"@","properties":{"title":"Moss"},"vector":["1","2.0"]}"#,
+            "",
+            Ok(with_vector.clone()),
         ),
         ("a.csv", "i\0d\0", "", Err((14, "UTF-16"))),
         ("a.jsonl", "", "", Err((14, "the file is empty"))),
@@ -359,91 +414,296 @@ fn an_int96_time_keeps_its_year_and_its_nanoseconds() {
     );
 }
 
+/// The columns of a random table, apart from `id` and the vector.
+const COLUMNS: [(&str, &str); 8] = [
+    ("title", "text"),
+    ("n", "int"),
+    ("x", "number"),
+    ("sold", "boolean"),
+    ("day", "date"),
+    ("other", "uuid"),
+    ("tags", "text[]"),
+    ("sizes", "int[]"),
+];
+
+/// A row as it must arrive. Any column but the first may lack its value.
+fn random_row(rng: &mut fastrand::Rng) -> Value {
+    let letters: Vec<char> = "a1 ,;|\t\r\n\"'\\[{}]é語😀".chars().collect();
+    let text = |rng: &mut fastrand::Rng| -> String {
+        (0..rng.usize(1..9))
+            .map(|_| letters[rng.usize(..letters.len())])
+            .collect()
+    };
+    let number = |rng: &mut fastrand::Rng| {
+        f32::from_bits(rng.u32(0x3000_0000..0x4800_0000) | rng.u32(..2) << 31)
+    };
+    let day = jiff::Timestamp::from_second(rng.i64(-30_000_000_000..250_000_000_000)).unwrap();
+    let mut row = json!({
+        "title": text(rng),
+        "n": rng.i64(-(1 << 53)..1 << 53),
+        "x": (rng.f64() + 0.1) / 3.0,
+        "sold": rng.bool(),
+        "day": day.to_string(),
+        "other": uuid::Uuid::from_u128(rng.u128(..)),
+        "tags": (0..rng.usize(..4)).map(|_| text(rng)).collect::<Vec<_>>(),
+        "sizes": (0..rng.usize(..4)).map(|_| rng.i32(..)).collect::<Vec<_>>(),
+        "@": [number(rng), number(rng), number(rng)],
+    });
+    for (name, _) in &COLUMNS[1..] {
+        if rng.u8(..8) == 0 {
+            row.as_object_mut().unwrap().remove(*name);
+        }
+    }
+    row
+}
+
+/// The programs whose spellings of values differ.
+#[derive(Clone, Copy, PartialEq)]
+enum Writer {
+    Json,
+    Python,
+    Postgres,
+}
+
+impl Writer {
+    fn cell(self, kind: &str, value: &Value) -> String {
+        let text = value.as_str().unwrap_or_default();
+        match (self, value) {
+            (_, Value::Null) => String::new(),
+            (Writer::Python, Value::Bool(is)) => if *is { "True" } else { "False" }.to_owned(),
+            (Writer::Postgres, Value::Bool(is)) => if *is { "t" } else { "f" }.to_owned(),
+            (Writer::Python, _) if kind == "date" => text.replace('T', " ").replace('Z', "+00:00"),
+            (Writer::Postgres, _) if kind == "date" => text.replace('T', " ").replace('Z', "+00"),
+            (Writer::Python, _) if kind == "uuid" => text.to_uppercase(),
+            (Writer::Python | Writer::Postgres, Value::Array(all)) => {
+                let all: Vec<String> = all.iter().map(|it| self.element(it)).collect();
+                match self {
+                    Writer::Postgres => format!("{{{}}}", all.join(",")),
+                    // numpy
+                    _ if kind == "vector" => format!("[{}]", all.join("\n ")),
+                    _ => format!("[{}]", all.join(", ")),
+                }
+            }
+            (_, Value::String(text)) => text.clone(),
+            _ => value.to_string(),
+        }
+    }
+
+    fn element(self, value: &Value) -> String {
+        let Some(text) = value.as_str().map(|text| text.replace('\\', "\\\\")) else {
+            return value.to_string();
+        };
+        if self == Writer::Python {
+            let text = text
+                .replace('\'', "\\'")
+                .replace('\n', "\\n")
+                .replace('\r', "\\r");
+            format!("'{}'", text.replace('\t', "\\t"))
+        } else if text.starts_with('\'')
+            || text.contains([' ', ',', '\t', '\r', '\n', '"', '\\', '{', '}'])
+        {
+            // PostgreSQL leaves `'a'` without double quotes, which is refused as ambiguous.
+            format!("\"{}\"", text.replace('"', "\\\""))
+        } else {
+            text
+        }
+    }
+}
+
+fn as_text_table(ids: &[String], rows: &[Value], writer: Writer, dialect: usize) -> Vec<u8> {
+    let names = COLUMNS
+        .iter()
+        .map(|(name, _)| *name)
+        .chain(["id", "vector"]);
+    let mut table = vec![names.map(str::to_owned).collect::<Vec<_>>()];
+    for (id, row) in ids.iter().zip(rows) {
+        let cells = COLUMNS
+            .iter()
+            .map(|(name, kind)| writer.cell(kind, &row[name]));
+        table.push(
+            cells
+                .chain([id.clone(), writer.cell("vector", &row["@"])])
+                .collect(),
+        );
+    }
+    let ends = [
+        csv::Terminator::CRLF,
+        csv::Terminator::Any(b'\n'),
+        csv::Terminator::Any(b'\r'),
+    ];
+    let quotes = [csv::QuoteStyle::Necessary, csv::QuoteStyle::Always];
+    let mut settings = csv::WriterBuilder::new();
+    settings
+        .delimiter(b",;\t"[dialect % 3])
+        .terminator(ends[dialect / 3 % 3])
+        .quote_style(quotes[dialect / 9]);
+    text_table(&table, &settings)
+}
+
+fn as_lines(ids: &[String], rows: &[Value]) -> Vec<u8> {
+    let line = |(id, row): (&String, &Value)| {
+        let mut row = row.clone();
+        let vector = row.as_object_mut().unwrap().remove("@");
+        format!(
+            "{}\r\n",
+            json!({"id": id, "properties": row, "vector": vector})
+        )
+        .into_bytes()
+    };
+    ids.iter().zip(rows).flat_map(line).collect()
+}
+
+fn as_parquet(ids: &[String], rows: &[Value]) -> Vec<u8> {
+    let column = |name: &'static str| rows.iter().map(move |row| &row[name]);
+    let lists = |name| column(name).map(Value::as_array);
+    let micros = |day: &str| day.parse::<jiff::Timestamp>().unwrap().as_microsecond();
+    let days = column("day").map(|it| it.as_str().map(micros));
+    let others = column("other").map(|it| {
+        it.as_str()
+            .map(|id| uuid::Uuid::parse_str(id).unwrap().into_bytes())
+    });
+    let mut tags = ListBuilder::new(StringBuilder::new());
+    tags.extend(lists("tags").map(|all| all.map(|all| all.iter().map(Value::as_str))));
+    let sizes = lists("sizes").map(|all| all.map(|all| all.iter().map(Value::as_i64)));
+    let single = |it: &Value| it.as_f64().map(|it| it as f32);
+    let vectors = lists("@").map(|all| all.map(|all| all.iter().map(single)));
+    parquet(vec![
+        ("id", Arc::new(StringArray::from(ids.to_vec()))),
+        (
+            "title",
+            Arc::new(StringArray::from_iter(column("title").map(Value::as_str))),
+        ),
+        (
+            "n",
+            Arc::new(Int64Array::from_iter(column("n").map(Value::as_i64))),
+        ),
+        (
+            "x",
+            Arc::new(Float64Array::from_iter(column("x").map(Value::as_f64))),
+        ),
+        (
+            "sold",
+            Arc::new(BooleanArray::from_iter(column("sold").map(Value::as_bool))),
+        ),
+        ("day", Arc::new(TimestampMicrosecondArray::from_iter(days))),
+        (
+            "other",
+            Arc::new(FixedSizeBinaryArray::try_from_sparse_iter_with_size(others, 16).unwrap()),
+        ),
+        ("tags", Arc::new(tags.finish())),
+        (
+            "sizes",
+            Arc::new(ListArray::from_iter_primitive::<Int64Type, _, _>(sizes)),
+        ),
+        (
+            "vector",
+            Arc::new(ListArray::from_iter_primitive::<Float32Type, _, _>(vectors)),
+        ),
+    ])
+}
+
 /// All tables are in one folder, and so in one job.
 #[test]
 fn a_random_table_arrives_with_every_value_in_each_dialect() {
-    for seed in 0..3 {
-        let mut rng = fastrand::Rng::with_seed(seed);
-        let world = world(&[("title", "text"), ("n", "int"), ("x", "number")]);
+    for (seed, writer) in (0..).zip([Writer::Json, Writer::Python, Writer::Postgres]) {
+        let (mut rng, world) = (fastrand::Rng::with_seed(seed), world(&COLUMNS));
         std::fs::create_dir(world.path().join("all")).unwrap();
         let mut expected = Vec::new();
         for dialect in 0..20 {
-            let letters: Vec<char> = "a1 ,;|\t\r\n\"'\\[{é語😀".chars().collect();
-            let rows: Vec<Value> = (0..20).map(|_| {
-                let title: String = (0..rng.usize(1..9)).map(|_| letters[rng.usize(..letters.len())]).collect();
-                json!({"title": title, "n": rng.i64(-(1 << 53)..1 << 53), "x": (rng.f64() + 0.1) / 3.0})
-            }).collect();
-            let ids: Vec<String> = (0..20)
-                .map(|at| uuid::Uuid::from_u128(dialect as u128 * 20 + at + 1).to_string())
-                .collect();
+            let rows: Vec<Value> = (0..20).map(|_| random_row(&mut rng)).collect();
+            let id = |at| uuid::Uuid::from_u128(dialect as u128 * 20 + at).to_string();
+            let ids: Vec<String> = (1..=20).map(id).collect();
             let (extension, bytes) = match dialect {
-                18 => {
-                    let line = |(id, row): (&String, &Value)| {
-                        format!("{}\r\n", json!({"id": id, "properties": row}))
-                    };
-                    (
-                        "jsonl",
-                        ids.iter()
-                            .zip(&rows)
-                            .map(line)
-                            .collect::<String>()
-                            .into_bytes(),
-                    )
-                }
-                19 => (
-                    "parquet",
-                    parquet(vec![
-                        ("id", Arc::new(StringArray::from(ids))),
-                        (
-                            "title",
-                            Arc::new(StringArray::from_iter(
-                                rows.iter().map(|it| it["title"].as_str()),
-                            )),
-                        ),
-                        (
-                            "n",
-                            Arc::new(Int64Array::from_iter(
-                                rows.iter().map(|it| it["n"].as_i64()),
-                            )),
-                        ),
-                        (
-                            "x",
-                            Arc::new(Float64Array::from_iter(
-                                rows.iter().map(|it| it["x"].as_f64()),
-                            )),
-                        ),
-                    ]),
-                ),
-                _ => {
-                    let mut cells = vec![["title", "id", "n", "x"].map(str::to_owned).to_vec()];
-                    cells.extend(ids.into_iter().zip(&rows).map(|(id, row)| {
-                        vec![
-                            row["title"].as_str().unwrap().to_owned(),
-                            id,
-                            row["n"].to_string(),
-                            row["x"].to_string(),
-                        ]
-                    }));
-                    let ends = [
-                        csv::Terminator::CRLF,
-                        csv::Terminator::Any(b'\n'),
-                        csv::Terminator::Any(b'\r'),
-                    ];
-                    let quotes = [csv::QuoteStyle::Necessary, csv::QuoteStyle::Always];
-                    let mut writer = csv::WriterBuilder::new();
-                    writer
-                        .delimiter(b",;\t"[dialect % 3])
-                        .terminator(ends[dialect / 3 % 3])
-                        .quote_style(quotes[dialect / 9]);
-                    ("csv", text_table(&cells, &writer))
-                }
+                18 => ("jsonl", as_lines(&ids, &rows)),
+                19 => ("parquet", as_parquet(&ids, &rows)),
+                _ => ("csv", as_text_table(&ids, &rows, writer, dialect)),
             };
             write(&world, &format!("all/{dialect}.{extension}"), bytes);
             expected.extend(rows);
         }
         world.run("col restore ./all --schema t.json").with(0);
-        assert_eq!(arrived(&world), expected, "seed {seed}");
+        let arrived = arrived(&world);
+        assert_eq!(arrived.len(), expected.len());
+        for (number, (arrived, expected)) in arrived.iter().zip(&expected).enumerate() {
+            assert_eq!(arrived, expected, "seed {seed}, row {number}");
+        }
     }
+}
+
+/// The hook asks the kernel how many bytes the program has read.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_file_is_read_at_most_three_times() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let ids: Vec<String> = (1..=400)
+        .map(|it| uuid::Uuid::from_u128(it).to_string())
+        .collect();
+    let mut row = |_| {
+        let title: String = (0..8_000).map(|_| rng.alphanumeric()).collect();
+        json!({"title": title, "@": [1, 2]})
+    };
+    let rows: Vec<Value> = ids.iter().map(&mut row).collect();
+    let table = |at: usize, count: usize| {
+        let (ids, rows) = (&ids[at..][..count], &rows[at..][..count]);
+        [
+            ("parquet", as_parquet(ids, rows)),
+            ("csv", as_text_table(ids, rows, Writer::Json, 0)),
+            ("jsonl", as_lines(ids, rows)),
+        ]
+    };
+    let world = world(&COLUMNS);
+    std::fs::create_dir(world.path().join("all")).unwrap();
+    for number in 0..20 {
+        let (extension, bytes) = &table(number * 20, 20)[number % 3];
+        write(&world, &format!("all/{number}.{extension}"), bytes);
+    }
+    for (extension, bytes) in table(0, 400) {
+        write(&world, &format!("a.{extension}"), bytes);
+    }
+    let text = |name: &str| std::fs::read_to_string(world.at(name)).unwrap();
+    let objects = text("a.jsonl").trim_end().replace("\r\n", ",");
+    write(
+        &world,
+        "a.json",
+        format!(
+            r#"{{"schema": {}, "objects": [{objects}]}}"#,
+            text("t.json")
+        ),
+    );
+    for name in ["a.json", "a.jsonl", "a.csv", "a.parquet", "all"] {
+        for flags in ["--schema t.json", "--name T --merge --force"] {
+            let mut command = world.command(&format!("col restore ./{name} {flags}"));
+            let hook = "/bin/sh -c 'read -r _ bytes < /proc/$PPID/io; echo $bytes > read'";
+            command.args(["--on-success", hook]);
+            support::program::start(command).wait().with(0);
+            let times =
+                text("read").trim().parse::<f64>().unwrap() / world.size(name.as_ref()) as f64;
+            // The rest is for the first bytes that show the kind of the file, and for other files.
+            assert!((1.0..3.3).contains(&times), "{name} {flags}: {times}");
+        }
+        world.run("col rm T --force").with(0);
+    }
+}
+
+#[test]
+fn the_hash_of_a_parquet_file_is_that_of_its_bytes() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let ids: Vec<String> = (1..=3_000)
+        .map(|it| uuid::Uuid::from_u128(it).to_string())
+        .collect();
+    let rows: Vec<Value> = ids.iter().map(|_| random_row(&mut rng)).collect();
+    let (world, bytes) = (world(&COLUMNS), as_parquet(&ids, &rows));
+    write(&world, "a.parquet", &bytes);
+    let reading = elysiactl::archive::Reading {
+        collections: vec![elysiactl::model::CollectionName::parse("T").unwrap()],
+        ..Default::default()
+    };
+    let path = world.path().join("a.parquet");
+    let archive = elysiactl::archive::Archive::open_as_told(&path, &Default::default(), &reading);
+    assert_eq!(
+        archive.unwrap().hash(),
+        blake3::hash(&bytes).to_hex().as_str()
+    );
 }
 
 #[test]
@@ -466,6 +726,11 @@ fn a_file_beyond_a_limit_is_refused_in_few_words() {
         says(&ended, words);
         assert!(ended.stderr.len() < 1_000);
     }
+    // Frames of zstd may follow each other.
+    let frame = |text: &str| zstd::encode_all(text.as_bytes(), 1).unwrap();
+    let bytes = [frame("[{\"a\":\""), frame(&"a".repeat(1 << 20)).repeat(257)].concat();
+    let ended = restore(&world(&[]), "a.json.zst", bytes, "").with(14);
+    says(&ended, "the value at byte 1 is longer than 256 MiB");
 }
 
 #[test]
@@ -493,7 +758,7 @@ fn small_text_files_are_read_as_editors_save_them() {
         );
         write(&world, "patch.json", save("{\n\"description\": \"new\"}\n"));
         write(&world, "ids", save(&format!("{ID}\n\n# no more\n")));
-        write(&world, "key", save("# of today\nsample-key\n\n"));
+        write(&world, "key", save("# of today\nsample-key \n\n"));
         write(
             &world,
             "env",
@@ -566,4 +831,76 @@ fn a_copy_that_would_need_a_tenant_creates_nothing() {
         .run("col copy T Shops --schema-patch patch.json")
         .with(14);
     assert_eq!(world.store().collections(), ["T"]);
+}
+
+#[test]
+fn a_backup_warns_of_a_reference_to_a_deleted_collection() {
+    let world = world(&[]);
+    let to = |name: &str, target: &str| json!({"name": name, "dataType": [target]});
+    let classes = json!([{"class": "Tag"}, {"class": "T", "properties": [to("next", "T"), to("old", "Tag")]}]);
+    write(&world, "t.json", classes.to_string());
+    world.run("col create t.json").with(0);
+    let ended = world.run("col backup T -o before").with(0);
+    assert!(!ended.stderr.contains("refers to"), "{ended:#?}");
+    world.run("col rm Tag --force").with(0);
+    let ended = world.run("col backup T -o out").with(0);
+    says(
+        &ended,
+        "property `old` of `T` refers to `Tag`, which does not exist",
+    );
+    let restore = format!("col restore {} --name New", ended.path().display());
+    says(&world.run(&restore).with(14), "pass --property next");
+    world.run(&format!("{restore} --property next")).with(0);
+}
+
+#[test]
+fn json_that_is_no_archive_creates_nothing() {
+    for text in [
+        "{}",
+        "[]",
+        "[1, 2]",
+        "null",
+        r#"{"name": "app", "version": "1.0.0"}"#,
+        r#"{"name": "app", "dependencies": {"a": "1"}, "files": ["a"]}"#,
+        r#"{"error": [{"message": "forbidden"}]}"#,
+        r#"{"metadata": {"name": "pod"}, "kind": "Pod"}"#,
+        r#"{"schema": {"type": "object"}}"#,
+        r#"{"class": "T"}"#,
+    ] {
+        for flags in ["", "--name T", "--schema t.json"] {
+            let world = world(&[("title", "text")]);
+            write(&world, "a.json", text);
+            let ended = world.run(&format!("col restore ./a.json {flags}"));
+            // A list without objects is an empty table, and with a definition an empty collection.
+            let is_empty_table = text == "[]" && flags == "--schema t.json";
+            let (code, created) = if is_empty_table { (3, 1) } else { (14, 0) };
+            let found = (ended.code, world.store().collections().len());
+            assert_eq!(found, (Some(code), created), "{text} {flags}: {ended:#?}");
+        }
+    }
+}
+
+#[test]
+fn a_backup_of_the_server_itself_is_named() {
+    let world = world(&[]);
+    std::fs::create_dir_all(world.path().join("night/node1/T")).unwrap();
+    write(
+        &world,
+        "night/backup_config.json",
+        r#"{"startedAt":"2026-01-01T00:00:00Z","id":"night","nodes":{"node1":{"classes":["T"]}},"status":"SUCCESS"}"#,
+    );
+    write(
+        &world,
+        "night/node1/backup.json",
+        r#"{"startedAt":"2026-01-01T00:00:00Z","id":"night","classes":[{"name":"T","shards":[]}],"status":"SUCCESS"}"#,
+    );
+    for path in [
+        "night",
+        "night/node1",
+        "night/backup_config.json",
+        "night/node1/backup.json",
+    ] {
+        let ended = world.run(&format!("col restore ./{path}")).with(14);
+        says(&ended, "a backup of the server itself");
+    }
 }

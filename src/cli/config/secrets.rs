@@ -109,8 +109,9 @@ fn value_of(name: &str) -> String {
 }
 
 fn read_key(path: &Path, what: &str) -> Result<SecretString> {
+    // A key is sent in a header, which has no blanks at its ends.
     usable_key(
-        &read_file(path, what)?,
+        read_file(path, what)?.trim_ascii(),
         &format!("the {what} in `{}`", path.display()),
     )
 }

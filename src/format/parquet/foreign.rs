@@ -21,7 +21,7 @@ use parquet::file::reader::{ChunkReader, Length};
 
 use super::any_value::{write_id, write_value, write_vector};
 use super::cells::{Cells, with_microseconds};
-use super::pages::CheckedPages;
+use super::pages::{CheckedPages, Oversized};
 use super::read::{batch_rows, guarded};
 use super::show::checked;
 use super::{NOTE, unreadable};
@@ -65,6 +65,7 @@ pub struct ForeignReader {
     batches: ParquetRecordBatchReader,
     /// Reads the columns with INT96 times again, with nanoseconds; with the indexes of these columns.
     fine: Option<(ParquetRecordBatchReader, Vec<usize>)>,
+    oversized: Oversized,
     roles: Vec<Role>,
     /// The columns of the batch that is read, its number of rows, and how many of them were read.
     current: Vec<Cells>,
@@ -112,7 +113,8 @@ impl ForeignReader {
     }
 
     fn open_as(input: Arc<dyn Input>, names: Option<&ColumnNames>) -> Result<Self> {
-        let input = || CheckedPages(Chunks(input.clone()));
+        let oversized = Oversized::default();
+        let input = || CheckedPages(Chunks(input.clone()), oversized.clone());
         // Ignore the Arrow types that the writer recorded: they are variants of the types in the file.
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
         let file = guarded(|| ArrowReaderMetadata::load(&input(), options))?;
@@ -174,6 +176,7 @@ impl ForeignReader {
             tenant: note("tenant").filter(|_| collection.is_some()),
             batches: guarded(|| builder(file).build())?,
             fine,
+            oversized,
             roles,
             current: Vec::new(),
             rows: 0,
@@ -223,7 +226,8 @@ impl ForeignReader {
     /// The index of the next row in the current batch.
     fn next_row(&mut self) -> Result<Option<usize>> {
         while self.done == self.rows {
-            let Some(batch) = guarded(|| self.batches.next().transpose())? else {
+            let batch = guarded(|| self.batches.next().transpose());
+            let Some(batch) = batch.map_err(|error| self.oversized.explain(error))? else {
                 return Ok(None);
             };
             let cells = |values: &ArrayRef| Cells {
@@ -458,7 +462,8 @@ impl ChunkReader for Chunks {
 
     fn get_read(&self, offset: u64) -> parquet::errors::Result<Self::T> {
         let input = self.0.clone();
-        Ok(BufReader::new(ChunkStream { input, offset }))
+        // Only headers of pages are read in this way; what is read beyond them is read again.
+        Ok(BufReader::with_capacity(256, ChunkStream { input, offset }))
     }
 
     fn get_bytes(&self, start: u64, length: usize) -> parquet::errors::Result<Bytes> {

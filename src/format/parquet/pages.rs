@@ -3,11 +3,14 @@
 //! The decoder allocates what a header says before it looks at the bytes of the page. A header is the struct
 //! `PageHeader` of `parquet.thrift`, in the compact protocol of Thrift.
 
-use std::io::Read as _;
+use std::io::{Chain, Cursor, Read as _};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parquet::errors::ParquetError;
 use parquet::file::reader::{ChunkReader, Length};
+
+use crate::error::{Error, Kind};
 
 /// The longest page that is decoded. Writers end a page at about a megabyte; only long values make longer ones.
 const LONGEST: i64 = 256 << 20;
@@ -16,7 +19,25 @@ const LONGEST: i64 = 256 << 20;
 const SIZES: u64 = 16;
 
 /// A file whose pages are looked at before they are decoded.
-pub(super) struct CheckedPages<R>(pub R);
+pub(super) struct CheckedPages<R>(pub R, pub Oversized);
+
+/// The size of a page that was refused. The decoder turns every error into text, so its cause is kept here.
+#[derive(Clone, Default)]
+pub(super) struct Oversized(Arc<OnceLock<i64>>);
+
+impl Oversized {
+    /// The error for a file of another program, whose pages may have any size without being damaged.
+    pub fn explain(&self, error: Error) -> Error {
+        let Some(size) = self.0.get() else {
+            return error;
+        };
+        let message = format!(
+            "a page holds {size} bytes; the limit is {} MiB",
+            LONGEST >> 20
+        );
+        Error::new(Kind::Incompatible, message)
+    }
+}
 
 impl<R: Length> Length for CheckedPages<R> {
     fn len(&self) -> u64 {
@@ -25,20 +46,20 @@ impl<R: Length> Length for CheckedPages<R> {
 }
 
 impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
-    type T = R::T;
+    type T = Chain<Cursor<Vec<u8>>, R::T>;
 
     /// The decoder reads the headers of pages by this call, and their data by the other one.
-    fn get_read(&self, start: u64) -> parquet::errors::Result<R::T> {
-        let mut header = Vec::new();
-        self.0
-            .get_read(start)?
-            .take(SIZES)
-            .read_to_end(&mut header)?;
+    fn get_read(&self, start: u64) -> parquet::errors::Result<Self::T> {
+        let (mut input, mut header) = (self.0.get_read(start)?, Vec::new());
+        input.by_ref().take(SIZES).read_to_end(&mut header)?;
         match decoded_size(&header) {
-            Some(size) if size > LONGEST => Err(ParquetError::General(format!(
-                "a page claims to hold {size} bytes, more than any page has"
-            ))),
-            _ => self.0.get_read(start),
+            Some(size) if size > LONGEST => {
+                let size = self.1.0.get_or_init(|| size);
+                Err(ParquetError::General(format!(
+                    "a page claims to hold {size} bytes, more than any page has"
+                )))
+            }
+            _ => Ok(Cursor::new(header).chain(input)),
         }
     }
 
@@ -111,8 +132,6 @@ pub(super) fn varint(bytes: &[u8]) -> Option<(i64, &[u8])> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arrow_array::{ArrayRef, RecordBatch, StringArray};
     use parquet::arrow::ArrowWriter;
     use parquet::basic::{Compression, ZstdLevel};
@@ -149,6 +168,7 @@ mod tests {
         let mut reader = ForeignReader::open(bomb(), &ColumnNames::default()).expect("a file");
         let error = reader.next_line().expect_err("no such page");
         assert!(error.message().contains("2147483647 bytes"), "{error}");
+        assert_eq!(error.kind(), Kind::Incompatible);
     }
 
     #[test]

@@ -20,7 +20,7 @@ use serde::Deserialize;
 use super::columns;
 use super::extra::{Extra, show_vector};
 use super::numbers::NumberStyle;
-use super::pages::CheckedPages;
+use super::pages::{CheckedPages, Oversized};
 use super::show::{ShownProperty, ShownVectors, text_column};
 use super::vector_pages::slice_vectors;
 use super::{
@@ -49,8 +49,12 @@ pub struct PartReader {
 impl PartReader {
     /// Reads the footer of a part.
     pub fn open(part: Bytes) -> Result<Self> {
-        let file =
-            guarded(|| ParquetRecordBatchReaderBuilder::try_new(CheckedPages(part.clone())))?;
+        let file = guarded(|| {
+            ParquetRecordBatchReaderBuilder::try_new(CheckedPages(
+                part.clone(),
+                Oversized::default(),
+            ))
+        })?;
         let metadata = file.metadata().clone();
         let numbers = note(&metadata)?;
         let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;

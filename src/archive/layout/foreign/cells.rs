@@ -200,6 +200,11 @@ impl Conversion {
         if self.origin == Origin::Text(b';') && may_have_thousands(text) {
             return Err("is ambiguous in a table with semicolons: the point may separate thousands; write it without the point, or with another number of decimals".to_owned());
         }
+        // Typographers and some locales have a minus sign of their own.
+        let text = match text.strip_prefix('\u{2212}') {
+            Some(rest) => &format!("-{rest}"),
+            None => text,
+        };
         let number = Number::parse(text)?;
         match data_type {
             DataType::Int => number.as_int().or_else(|reason| {
@@ -247,7 +252,15 @@ impl Conversion {
             None if json.starts_with('"') => self.vector_in_text(json)?,
             None => json.to_owned(),
         };
-        vector_refusal(&vector).map_or(Ok(vector), Err)
+        let Some(refusal) = vector_refusal(&vector) else {
+            return Ok(vector);
+        };
+        let unquoted = unquoted_numbers(&vector)
+            .ok()
+            .filter(|_| vector.starts_with('['));
+        unquoted
+            .filter(|it| vector_refusal(it).is_none())
+            .ok_or(refusal)
     }
 
     fn bytes_type(self) -> VectorType {
@@ -283,15 +296,20 @@ impl Conversion {
             return Ok(list);
         }
         // numpy writes `1.` and `1.e-05`, which are no numbers in JSON.
-        let number = |(index, part): (usize, &str)| match part.parse::<f64>() {
-            _ if index % 2 == 0 => Ok(part.to_owned()),
-            Ok(number) if number.is_finite() => {
-                Ok(zmij::Buffer::new().format_finite(number).to_owned())
-            }
-            _ => Err(shown(part, "is not a finite number")),
-        };
-        list.split('"').enumerate().map(number).collect()
+        unquoted_numbers(&list)
     }
+}
+
+/// A JSON list with numbers in the place of its texts.
+fn unquoted_numbers(list: &str) -> Converted {
+    let number = |(index, part): (usize, &str)| match part.parse::<f64>() {
+        _ if index % 2 == 0 => Ok(part.to_owned()),
+        Ok(number) if number.is_finite() => {
+            Ok(zmij::Buffer::new().format_finite(number).to_owned())
+        }
+        _ => Err(shown(part, "is not a finite number")),
+    };
+    list.split('"').enumerate().map(number).collect()
 }
 
 fn is_missing(text: &str) -> bool {

@@ -85,6 +85,8 @@ pub(super) struct Converted<'a> {
     pub unknown: Vec<String>,
     /// True if it has an id, or `properties`.
     pub is_recognised: bool,
+    /// True if it has no id that can be used.
+    pub lacks_id: bool,
 }
 
 /// Makes lines of objects.
@@ -154,9 +156,7 @@ impl Converter {
             refusal: Some(format!(
                 "it has the value `{found}`, which is not valid JSON"
             )),
-            flat: converted.flat,
-            unknown: converted.unknown,
-            is_recognised: converted.is_recognised,
+            ..converted
         })
     }
 
@@ -214,6 +214,7 @@ impl Converter {
         self.sort(&inner.unwrap_or_default(), within, &mut parts, &mut seen)?;
 
         let (id, id_fault) = self.id(row, parts.id, conversion);
+        let lacks_id = id_fault.is_some() && row.fault.is_none();
         let fault =
             row.fault
                 .clone()
@@ -232,6 +233,7 @@ impl Converter {
             flat: parts.flat.take().filter(|_| !context.has_properties),
             unknown: unknown.map(|(name, _)| name.to_string()).collect(),
             is_recognised: parts.id.is_some() || context.has_properties,
+            lacks_id,
         };
         let mut line = Line::default();
         if let Ok(properties) = &properties

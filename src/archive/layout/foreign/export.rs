@@ -4,14 +4,17 @@
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
+use std::sync::Arc;
 
 use serde::Deserialize;
 
+use super::files::{File, Files};
+use super::reading::Told;
 use crate::archive::layout::Location;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::format::parquet::{ForeignReader, Input};
-use crate::storage::{Handle, Storage, Stream};
+use crate::format::parquet::ForeignReader;
+use crate::storage::{Storage, Stream};
 
 pub(in crate::archive) const METADATA: &str = "export_metadata.json";
 /// No status file is longer, in bytes.
@@ -77,7 +80,7 @@ impl Export {
             }
             return match collections(storage, &at.key)?.as_deref() {
                 None => Ok(None),
-                Some([only]) => Export::read(storage, &format!("{}/", at.key), only).map(Some),
+                Some([only]) => Export::read(&at.storage, &format!("{}/", at.key), only).map(Some),
                 Some(several) => Err(choose(several, &format!("{}/", at.path().display()))),
             };
         }
@@ -85,12 +88,12 @@ impl Export {
             return Ok(None);
         };
         match metadata.classes.contains(&at.key) {
-            true => Export::read(storage, "", &at.key).map(Some),
+            true => Export::read(&at.storage, "", &at.key).map(Some),
             false => Err(choose(&metadata.classes, "")),
         }
     }
 
-    fn read(storage: &dyn Storage, folder: &str, collection: &str) -> Result<Self> {
+    fn read(storage: &Arc<dyn Storage>, folder: &str, collection: &str) -> Result<Self> {
         let mut export = Export {
             collection: collection.to_owned(),
             ..Export::default()
@@ -99,7 +102,7 @@ impl Export {
         for (name, _) in storage.list(folder.trim_end_matches('/'))? {
             let key = format!("{folder}{name}");
             if name == METADATA || name.starts_with("node_") && name.ends_with("_status.json") {
-                let Some(mut metadata) = read::<Metadata>(storage, &key)? else {
+                let Some(mut metadata) = read::<Metadata>(&**storage, &key)? else {
                     continue;
                 };
                 if let status @ ("FAILED" | "CANCELED" | "CANCELLED") = metadata.status.as_str() {
@@ -122,10 +125,11 @@ impl Export {
                 continue;
             }
             // `A_b_0000.parquet` may belong to collection `A` or `A_b`: the file itself tells.
-            let file = ParquetFile::new(storage.read(&key)?)?;
-            let file = ForeignReader::open_table(file).map_err(|error| {
-                error.within(format_args!("`{}`", storage.path(&key).display()))
-            })?;
+            let file = File::of(Location::new(storage, &key), &Told::default())
+                .and_then(|file| ForeignReader::open_table(Files::new(vec![file]).open(0)?))
+                .map_err(|error| {
+                    error.within(format_args!("`{}`", storage.path(&key).display()))
+                })?;
             if file.collection() == Some(collection) {
                 exported += file.count();
                 export.files.push(key);
@@ -198,27 +202,4 @@ fn read<T: serde::de::DeserializeOwned>(storage: &dyn Storage, key: &str) -> Res
         )
         .with_cause(cause)
     })
-}
-
-/// An object of a storage as the Parquet reader wants it.
-pub(super) struct ParquetFile {
-    handle: Box<dyn Handle>,
-    length: u64,
-}
-
-impl ParquetFile {
-    pub fn new(handle: Box<dyn Handle>) -> Result<Self> {
-        let length = handle.length()?;
-        Ok(ParquetFile { handle, length })
-    }
-}
-
-impl Input for ParquetFile {
-    fn length(&self) -> u64 {
-        self.length
-    }
-
-    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
-        self.handle.read_exact_at(buffer, offset)
-    }
 }

@@ -16,6 +16,9 @@ const MAX_NAMES: usize = 100;
 /// The maximum number that a message names.
 const NAMED: usize = 5;
 
+/// The maximum size of an object that is kept as a sample, in bytes.
+const MAX_SAMPLE: usize = 1 << 20;
+
 /// Counts of objects.
 #[derive(Clone, Default)]
 pub(super) struct Findings {
@@ -29,11 +32,15 @@ pub(super) struct Findings {
     /// Those that cannot be restored.
     refused: u64,
     first_refusal: Option<String>,
+    /// True if the first object has no id, or one that is no UUID.
+    first_lacks_id: bool,
     /// Members without a meaning, with the number of objects that have them.
     unknown: BTreeMap<String, u64>,
     /// The collections that they name.
     pub classes: Classes,
     pub columns: Columns,
+    /// The first object, so that it need not be read again for a check.
+    pub sample: Option<Row>,
     /// What made the list unreadable.
     pub failure: Option<Arc<Error>>,
 }
@@ -48,6 +55,9 @@ impl Findings {
                 error.within(format_args!("object {}", self.objects)),
             ));
         }
+        if self.objects == 0 && row.text.len() <= MAX_SAMPLE {
+            self.sample = Some(row.clone());
+        }
         self.objects += 1;
     }
 
@@ -55,6 +65,7 @@ impl Findings {
         let converted = converter.convert(row, Some(&mut self.columns))?;
         Lines::default().push(&converted.line)?;
         self.classes.add(&converted.line)?;
+        self.first_lacks_id |= self.objects == 0 && converted.lacks_id;
         self.recognised += u64::from(converted.is_recognised);
         self.flat += u64::from(converted.flat.is_some());
         self.first_flat = self.first_flat.take().or(converted.flat);
@@ -72,6 +83,8 @@ impl Findings {
 
     /// Takes in those of another list.
     pub fn join(&mut self, other: Findings) {
+        self.sample = self.sample.take().or(other.sample);
+        self.first_lacks_id |= self.objects == 0 && other.first_lacks_id;
         self.objects += other.objects;
         self.recognised += other.recognised;
         self.flat += other.flat;
@@ -119,13 +132,13 @@ impl Findings {
         let error = refusal(format!(
             "{which} can be restored; the reason for the first: {first}"
         ));
-        match first.contains("it has no id") || first.contains("its id ") {
-            true => error.with_hint(format!(
-                "pass --derive-ids to derive the ids from their texts, or --id-column <NAME> to name the column with the ids; the columns are {}",
-                self.columns.listed()
-            )),
-            false => error,
+        if !self.first_lacks_id {
+            return error;
         }
+        error.with_hint(format!(
+            "pass --derive-ids to derive the ids from their texts, or --id-column <NAME> to name the column with the ids; the columns are {}",
+            self.columns.listed()
+        ))
     }
 
     /// Why not all of them come back.

@@ -14,6 +14,21 @@ pub(super) fn as_json(text: &str) -> Result<String, &'static str> {
     if text.starts_with('[') && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok() {
         return Ok(text.to_owned());
     }
+    let json = parse(text);
+    // A set of Python looks like an array of PostgreSQL, in which a single quote is a letter.
+    let inner = text.strip_prefix('{').and_then(|it| it.strip_suffix('}'));
+    let as_set = inner
+        .filter(|it| it.contains('\''))
+        .map(|it| parse(&format!("[{it}]")));
+    if as_set.is_some_and(|as_set| as_set.is_ok() && as_set != json) {
+        return Err(
+            "is ambiguous: a set of Python, or an array of PostgreSQL with quotes in its texts; write it in JSON, such as [\"a\", \"b\"]",
+        );
+    }
+    json
+}
+
+fn parse(text: &str) -> Result<String, &'static str> {
     let (mut letters, mut json) = (text.chars().peekable(), String::new());
     let (mut is_cut, depth) = (false, 1);
     let read = list(&mut letters, &mut json, &mut is_cut, depth);
@@ -53,7 +68,8 @@ fn list(
         }
         json.push_str(if count > 0 { "," } else { "" });
         match *letters.peek()? {
-            '[' | '{' => list(letters, json, is_cut, depth + 1)?,
+            '{' => list(letters, json, is_cut, depth + 1)?,
+            '[' if !is_postgres => list(letters, json, is_cut, depth + 1)?,
             '"' => json.push_str(&quoted(&in_quotes(letters, is_postgres)?)),
             '\'' if !is_postgres => json.push_str(&quoted(&in_quotes(letters, false)?)),
             _ => {
@@ -83,10 +99,7 @@ fn bare(word: &str, is_postgres: bool) -> Option<String> {
         "" => None,
         "NULL" => Some("null".to_owned()),
         _ if serde_json::from_str::<serde_json::Number>(word).is_ok() => Some(word.to_owned()),
-        // A set of Python looks like an array of PostgreSQL.
-        _ if is_postgres => {
-            (!word.starts_with('\'') || !word.ends_with('\'')).then(|| quoted(word))
-        }
+        _ if is_postgres => Some(quoted(word)),
         "None" => Some("null".to_owned()),
         "True" | "False" => Some(word.to_lowercase()),
         _ => word.parse::<f64>().ok().map(|_| quoted(word)),

@@ -11,7 +11,9 @@ mod choice;
 mod convert;
 mod dates;
 mod export;
+mod files;
 mod findings;
+mod hash;
 mod lists;
 mod mapping;
 mod numbers;
@@ -30,6 +32,7 @@ use choice::{Choice, Owner, owner};
 use convert::{Converter, Row};
 pub(in crate::archive) use export::METADATA as EXPORT_METADATA;
 pub(in crate::archive) use export::collections as exported;
+use files::Syntax;
 use findings::Findings;
 use mapping::Mapping;
 use outline::{Outline, Place};
@@ -155,6 +158,11 @@ impl Survey {
             foreign.take_shards(export);
         }
         let (places, mut findings) = take_lists(&mut outline, &header.collection, &mut doubts)?;
+        if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
+            let message =
+                "this is not an archive: it has neither a definition nor a list of objects";
+            return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was written"));
+        }
         if findings.objects > 0 && findings.failure.is_none() {
             let is_defined = !foreign.lacks_definition && findings.flat == 0;
             findings.columns.check(&mapping, is_defined)?;
@@ -168,13 +176,15 @@ impl Survey {
             columns.clear();
         }
         match &source.sort {
-            Sort::Folder(_, others) if !others.is_empty() => {
+            Sort::Folder(others) if !others.is_empty() => {
                 let others = values::some_of(others.iter());
                 foreign
                     .notes
                     .push(format!("files that are not tables are left out: {others}"));
             }
-            Sort::Csv if columns.is_empty() => foreign.notes.push("the file is empty".to_owned()),
+            Sort::File(Syntax::Csv) if columns.is_empty() => {
+                foreign.notes.push("the file is empty".to_owned())
+            }
             _ => {}
         }
         if findings.objects > 0 {
@@ -211,7 +221,7 @@ impl Survey {
             is_ours,
             others: Value::Object(outline.others),
             foreign,
-            codec: source.codec,
+            codec: source.codec(),
             source,
             places: places.into(),
             converter: Arc::new(Converter::new(mapping)),
@@ -223,6 +233,11 @@ impl Survey {
     /// Refuses a file whose first objects all fail: the mapping or the definition is wrong then.
     fn check_first_batch(&self) -> Result<()> {
         if !self.foreign.lacks_definition || self.object_count == 0 {
+            return Ok(());
+        }
+        if let Some(row) = &self.findings.sample
+            && self.converter.convert(row, None)?.refusal.is_none()
+        {
             return Ok(());
         }
         let (mut objects, mut first) = (self.objects()?, None);
@@ -352,12 +367,10 @@ impl Foreign {
 
 /// Opens a document that another program wrote. One that was ours and no longer has our layout is refused.
 pub(in crate::archive) fn open_document(at: &Location, told: &Told) -> Result<Found> {
-    let pass = FirstPass::of(at, told)?;
-    let measured = pass.source.measure()?;
-    found(pass, measured, told)
+    found(FirstPass::of(at, told)?, told)
 }
 
-fn found(pass: FirstPass, measured: (u64, String), told: &Told) -> Result<Found> {
+fn found(pass: FirstPass, told: &Told) -> Result<Found> {
     let survey = Survey::after(pass.clone(), told)?;
     if survey.is_ours {
         return Err(broken_seal());
@@ -365,18 +378,16 @@ fn found(pass: FirstPass, measured: (u64, String), told: &Told) -> Result<Found>
     survey.wrong_class.refuse_all_of(survey.object_count)?;
     survey.check_first_batch()?;
     let own = (survey.wrong_class.count > 0).then(|| survey.header.collection.clone());
-    let (bytes, hash) = measured.clone();
     Ok(Found {
-        bytes,
+        bytes: pass.source.files.length(),
         trailer: None,
-        hash,
+        hash: pass.source.files.hash()?,
         object_count: survey.object_count,
         doubt: survey.doubt.clone(),
         foreign: Some(survey.foreign.clone()),
         header: survey.header.clone(),
         units: Box::new(WholeDocument {
             pass,
-            measured,
             survey,
             own,
             buffers: Buffers::default(),
@@ -387,8 +398,6 @@ fn found(pass: FirstPass, measured: (u64, String), told: &Told) -> Result<Found>
 /// A document as one unit. It has no checksums.
 struct WholeDocument {
     pass: FirstPass,
-    /// The size and the hash.
-    measured: (u64, String),
     survey: Survey,
     /// What is not of this collection is not handed out.
     own: Option<CollectionName>,
@@ -413,7 +422,7 @@ impl Units for WholeDocument {
     }
 
     fn defined_by(&self, told: &Told) -> Option<Result<Found>> {
-        Some(found(self.pass.clone(), self.measured.clone(), told))
+        Some(found(self.pass.clone(), told))
     }
 
     fn read(&self, _: u64) -> Result<Box<dyn UnitReader>> {

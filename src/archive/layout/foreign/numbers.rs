@@ -62,11 +62,10 @@ fn rounded(to: impl std::fmt::Display) -> String {
 
 fn not_a_number(text: &str) -> String {
     let is_part = |it: char| it.is_ascii_digit() || "+-.,' \u{a0}\u{202f}".contains(it);
-    let advice = match text.chars().all(is_part) {
-        true => {
-            "; write it with a decimal point, without a decimal comma or separators of thousands, such as 1234.5"
-        }
-        false => "",
+    let advice = if text.chars().all(is_part) {
+        "; write it with a decimal point, without a decimal comma or separators of thousands, such as 1234.5"
+    } else {
+        "; write it with the digits 0 to 9, without units or brackets, such as -1234.5"
     };
     format!("is not a number{advice}")
 }

@@ -1,107 +1,78 @@
 //! The text of a file: JSON as it is; of tables, one object for each row.
 
 use std::collections::BTreeSet;
-use std::io::{self, BufReader, Read};
+use std::io::{BufReader, Read};
 use std::sync::Arc;
 
 use super::by_columns::{self, ByColumns};
 use super::cells::Origin;
 use super::convert::Row;
-use super::export::{Export, ParquetFile};
+use super::export::Export;
+use super::files::{File, Files, Syntax, TABLES, is_server_backup, server_backup};
 use super::reading::Told;
 use super::table::{self, Table};
 use super::text::{Shape, Text, next_object};
 use super::values::{MAX_COLUMNS, some_of, too_many_columns};
 use crate::archive::layout::Location;
-use crate::archive::layout::document::bytes::recognise;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::ForeignReader;
 use crate::format::{Codec, Decoder, Scanner};
 use crate::storage::Stream;
-use crate::sync::Mutex;
-
-/// How a Parquet file begins.
-const PARQUET: [u8; 4] = *b"PAR1";
 
 /// Where the text of objects comes from.
 #[derive(Clone)]
 pub(super) struct Source {
-    at: Location,
     pub sort: Sort,
-    pub codec: Codec,
-    /// The hash of the bytes from the start of the file that were read so far, until it is measured.
-    hasher: Arc<Mutex<Option<blake3::Hasher>>>,
+    pub files: Arc<Files>,
 }
 
 #[derive(Clone)]
 pub(super) enum Sort {
-    Json,
-    Csv,
-    Parquet,
+    File(Syntax),
     ByColumns(Arc<ByColumns>),
-    /// The tables in a folder, in the order of their names, and the names of its other files.
-    Folder(Vec<String>, Vec<String>),
+    /// The tables in a folder, in the order of their names. With the names of its other files.
+    Folder(Vec<String>),
     /// Files of the server's own export, and what it says of them.
     Export(Export),
 }
 
 impl Source {
     pub fn of(at: &Location, told: &Told) -> Result<Self> {
-        if let Some(export) = Export::find(at)? {
-            return Ok(Source::new(at, Sort::Export(export), Codec::None));
-        }
-        match at.storage.is_folder(&at.key)? {
-            true => Ok(Source::new(at, tables_in(at)?, Codec::None)),
-            false => Source::of_file(at, told),
-        }
+        let (keys, sort) = if let Some(export) = Export::find(at)? {
+            (export.files.clone(), Sort::Export(export))
+        } else if at.storage.is_folder(&at.key)? {
+            tables_in(at)?
+        } else {
+            let file = File::of(at.clone(), told)?;
+            return Ok(Source {
+                sort: Sort::File(file.syntax),
+                files: Files::new(vec![file]),
+            });
+        };
+        let file = |key: &String| {
+            let name = key.rsplit('/').next().unwrap_or_default();
+            File::of(Location::new(&at.storage, key), told)
+                .map_err(|error| error.within(format_args!("`{name}`")))
+        };
+        let files = Files::new(keys.iter().map(file).collect::<Result<_>>()?);
+        Ok(Source { sort, files })
     }
 
-    fn new(at: &Location, sort: Sort, codec: Codec) -> Self {
-        Source {
-            at: at.clone(),
-            sort,
-            codec,
-            hasher: Arc::new(Mutex::new(Some(blake3::Hasher::new()))),
-        }
+    /// The only file, unless it is a folder.
+    fn file(&self) -> Option<&File> {
+        let is_folder = matches!(self.sort, Sort::Folder(_) | Sort::Export(_));
+        self.files.all.first().filter(|_| !is_folder)
     }
 
-    fn of_file(at: &Location, told: &Told) -> Result<Self> {
-        let mut source = Source::new(at, Sort::Json, recognise(&*at.storage, &at.key)?);
-        let start = source.beginning()?;
-        let unsupported = |what: &str, hint: &str| {
-            Err(Error::new(Kind::Incompatible, format!("the file is {what}")).with_hint(hint))
-        };
-        source.sort = match start[..] {
-            _ if start.starts_with(&PARQUET) && source.codec == Codec::None => Sort::Parquet,
-            _ if start.starts_with(&PARQUET) => {
-                return unsupported("compressed Parquet", "decompress it first");
-            }
-            [b'P', b'A', b'R', b'E', ..] if table::extension(&at.key) == "parquet" => {
-                return unsupported("encrypted Parquet", "decrypt it first");
-            }
-            [0xff, 0xfe, ..]
-            | [0xfe, 0xff, ..]
-            | [1..=255, 0, 1..=255, 0, ..]
-            | [0, 1..=255, 0, 1..=255, ..] => {
-                return unsupported("UTF-16", "save it as UTF-8");
-            }
-            [b'P', b'K', 3, 4, ..] => {
-                return unsupported(
-                    "a workbook or another ZIP file",
-                    "save the table as CSV in UTF-8, or unpack the file",
-                );
-            }
-            _ if table::is_csv(&start, &at.key, &told.reading) => Sort::Csv,
-            _ => Sort::Json,
-        };
-        Ok(source)
+    pub fn codec(&self) -> Codec {
+        self.file().map_or(Codec::None, |file| file.codec)
     }
 
     /// The same file as a table, if its JSON has one member for each column.
     pub fn by_columns(&self) -> Result<Option<Self>> {
         let mut text = String::new();
         let read = self
-            .decoded()?
+            .decoded(0)?
             .take(by_columns::LONGEST)
             .read_to_string(&mut text);
         let table = read.ok().and_then(|_| ByColumns::parse(text));
@@ -113,19 +84,13 @@ impl Source {
 
     /// True if the name of the file says that it has one object in each line.
     pub fn has_name_of_lines(&self) -> bool {
-        matches!(table::extension(&self.at.key).as_str(), "jsonl" | "ndjson")
-    }
-
-    /// The beginning of the text, as far as it can be decoded: those who read it report what is wrong.
-    fn beginning(&self) -> Result<Vec<u8>> {
-        let mut start = Vec::new();
-        let _ = self.decoded()?.take(64 << 10).read_to_end(&mut start);
-        Ok(start)
+        let extension = self.file().map(|file| table::extension(file.name()));
+        matches!(extension.as_deref(), Some("jsonl" | "ndjson"))
     }
 
     /// True if every line is an object.
     pub fn is_table(&self) -> bool {
-        !matches!(self.sort, Sort::Json)
+        !matches!(self.sort, Sort::File(Syntax::Json))
     }
 
     /// How its objects are read: the cells of a table are the properties.
@@ -133,7 +98,7 @@ impl Source {
         let mut told = told.clone();
         let (reading, columns) = (&mut told.reading, &mut told.columns);
         match &self.sort {
-            Sort::Json => {}
+            Sort::File(Syntax::Json) => {}
             // The path has chosen the collection of an export.
             Sort::Export(_) => {
                 (
@@ -159,7 +124,7 @@ impl Source {
     pub fn rows(&self) -> Rows {
         Rows {
             source: self.clone(),
-            files: self.files().into_iter(),
+            files: 0..self.files.all.len(),
             current: None,
             names: BTreeSet::new(),
         }
@@ -172,7 +137,11 @@ impl Source {
 
     /// Opens the first `length` bytes of the text.
     pub fn open_beginning(&self, length: u64) -> Result<Text> {
-        let mut text: Text = Scanner::new(Box::new(self.decoded()?.take(length)));
+        self.text(0, length)
+    }
+
+    fn text(&self, index: usize, length: u64) -> Result<Text> {
+        let mut text: Text = Scanner::new(Box::new(self.decoded(index)?.take(length)));
         // A byte order mark is no part of the text.
         if text.peek()? == Some(0xef) {
             [0xef, 0xbb, 0xbf]
@@ -182,84 +151,39 @@ impl Source {
         match text.peek_token()? {
             Some(b'{' | b'[') => Ok(text),
             None if length == u64::MAX => Err(Error::new(Kind::Incompatible, "the file is empty")),
+            Some(b'`') => Err(Error::new(Kind::Incompatible, "the file starts with a Markdown fence")
+                .with_hint("remove the lines with ``` around the JSON")),
+            Some(b'/' | b'#') => Err(Error::new(Kind::Incompatible, "this is not an archive: it starts with a comment")
+                .with_hint("JSON has no comments; remove them")),
             _ => Err(Error::new(Kind::Incompatible, "this is not an archive").with_hint(
                 "an archive is a JSON document, plain or compressed, or a folder with a `manifest.json`; files of other programs may be JSON, `.csv` or Parquet",
             )),
         }
     }
 
-    fn decoded(&self) -> Result<Decoder<BufReader<Hashed>>> {
-        let input = Hashed {
-            stream: Stream::new(self.at.storage.read(&self.at.key)?),
-            offset: 0,
-            hasher: self.hasher.clone(),
-        };
-        Decoder::new(self.codec, BufReader::with_capacity(64 << 10, input))
-    }
-
-    fn files(&self) -> Vec<String> {
-        match &self.sort {
-            Sort::Export(export) => export.files.clone(),
-            Sort::Folder(tables, _) => tables.clone(),
-            _ => vec![self.at.key.clone()],
-        }
-    }
-
-    /// The size and the hash of all its bytes. Reads only those that were not read as text. Call this once.
-    pub fn measure(&self) -> Result<(u64, String)> {
-        let mut hasher = self.hasher.lock().take().unwrap_or_default();
-        // Only a single file is read as text.
-        let mut offset = hasher.count();
-        for file in self.files() {
-            let rest =
-                Stream::starting_at(self.at.storage.read(&file)?, std::mem::take(&mut offset));
-            hasher
-                .update_reader(rest)
-                .map_err(|cause| Error::new(Kind::Failed, "cannot read it").with_cause(cause))?;
-        }
-        Ok((hasher.count(), hasher.finalize().to_hex().to_string()))
-    }
-}
-
-/// Reads a file from its start, and adds the bytes to its hash that nobody has read before.
-struct Hashed {
-    stream: Stream,
-    offset: u64,
-    hasher: Arc<Mutex<Option<blake3::Hasher>>>,
-}
-
-impl Read for Hashed {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.stream.read(buffer)?;
-        if let Some(hasher) = &mut *self.hasher.lock() {
-            let known = (hasher.count() - self.offset).min(count as u64);
-            hasher.update(&buffer[known as usize..count]);
-        }
-        self.offset += count as u64;
-        Ok(count)
+    fn decoded(&self, index: usize) -> Result<Decoder<BufReader<Stream>>> {
+        let input = Stream::new(Box::new(self.files.open(index)?));
+        Decoder::new(
+            self.files.all[index].codec,
+            BufReader::with_capacity(64 << 10, input),
+        )
     }
 }
 
 /// The tables in a folder. Hidden files and marks such as `_SUCCESS` do not count.
-fn tables_in(at: &Location) -> Result<Sort> {
+fn tables_in(at: &Location) -> Result<(Vec<String>, Sort)> {
     let (mut tables, mut others, mut folders) = (Vec::new(), Vec::new(), Vec::new());
     for (name, _) in at.storage.list(&at.key)? {
         let key = at.within(&name);
         match table::extension(&name).as_str() {
-            _ if matches!(name.as_str(), "backup_config.json" | "backup.json") => {
-                return Err(Error::new(
-                    Kind::Incompatible,
-                    "the folder is a backup of the server itself, with its internal files",
-                )
-                .with_hint(
-                    "only a server can restore it, with `POST /v1/backups/BACKEND/ID/restore`",
-                ));
-            }
             _ if name.starts_with(['.', '_']) => {}
             _ if at.storage.is_folder(&key)? => folders.push(name),
-            "parquet" | "csv" | "tsv" | "jsonl" | "ndjson" => tables.push(key),
+            extension if TABLES.contains(&extension) => tables.push(key),
             _ => others.push(name),
         }
+    }
+    if tables.is_empty() && others.iter().any(|name| is_server_backup(name)) {
+        return Err(server_backup("the folder is"));
     }
     if tables.is_empty() {
         let message = "the folder is not an archive: it has no `metadata.json`";
@@ -274,20 +198,21 @@ fn tables_in(at: &Location) -> Result<Sort> {
             .with_hint("put the tables into a folder of their own"));
     }
     tables.sort();
-    Ok(Sort::Folder(tables, others))
+    Ok((tables, Sort::Folder(others)))
 }
 
 /// The rows of one or several tables, one file after another.
 pub(super) struct Rows {
     source: Source,
-    files: std::vec::IntoIter<String>,
+    /// The indexes of the files that are left.
+    files: std::ops::Range<usize>,
     current: Option<Reader>,
     /// The names of the columns in the files so far, also of those without values.
     pub names: BTreeSet<String>,
 }
 
 enum Reader {
-    Csv(Box<Table<Box<dyn Read + Send>>>),
+    Csv(Box<Table<Decoder<BufReader<Stream>>>>),
     Parquet(Box<ForeignReader>),
     Lines(Text),
     ByColumns(Arc<ByColumns>),
@@ -309,42 +234,37 @@ impl Rows {
             {
                 return Ok(true);
             }
-            let Some(key) = self.files.next() else {
+            let Some(index) = self.files.next() else {
                 return Ok(false);
             };
             *row = Row::default();
-            let source = match self.source.sort {
-                Sort::Folder(..) | Sort::Export(_) => {
-                    row.file = key.rsplit('/').next().unwrap_or_default().to_owned();
-                    Source::of_file(
-                        &Location::new(&self.source.at.storage, &key),
-                        &Told::default(),
-                    )?
-                }
-                _ => self.source.clone(),
-            };
-            self.current = Some(self.open(&source)?);
+            if self.source.file().is_none() {
+                row.file = self.source.files.all[index].name().to_owned();
+            }
+            self.current = Some(self.open(index)?);
             if self.names.len() > MAX_COLUMNS {
                 return Err(too_many_columns());
             }
         }
     }
 
-    fn open(&mut self, source: &Source) -> Result<Reader> {
-        Ok(match &source.sort {
-            Sort::Csv => {
-                let table = Table::open(Box::new(source.decoded()?) as Box<dyn Read + Send>)?;
+    fn open(&mut self, index: usize) -> Result<Reader> {
+        let source = &self.source;
+        if let Sort::ByColumns(table) = &source.sort {
+            return Ok(Reader::ByColumns(table.clone()));
+        }
+        Ok(match source.files.all[index].syntax {
+            Syntax::Csv => {
+                let table = Table::open(source.decoded(index)?)?;
                 self.names.extend(table.names.iter().cloned());
                 Reader::Csv(Box::new(table))
             }
-            Sort::Parquet => {
-                let file = ParquetFile::new(source.at.storage.read(&source.at.key)?)?;
-                let reader = ForeignReader::open_table(file)?;
+            Syntax::Parquet => {
+                let reader = ForeignReader::open_table(source.files.open(index)?)?;
                 self.names.extend(reader.cell_names().map(str::to_owned));
                 Reader::Parquet(Box::new(reader))
             }
-            Sort::ByColumns(table) => Reader::ByColumns(table.clone()),
-            _ => Reader::Lines(source.open()?),
+            Syntax::Json => Reader::Lines(source.text(index, u64::MAX)?),
         })
     }
 }

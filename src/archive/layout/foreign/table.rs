@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
 
-use super::Reading;
 use super::cells::Origin;
 use super::convert::Row;
+use super::reading::{Reading, Told};
 use super::values::{MAX_COLUMNS, beginning, quoted, too_many_columns};
 use crate::error::{Error, Kind, Result};
 use crate::format::unreadable_text;
@@ -38,16 +38,71 @@ fn is_header(start: &[u8], reading: &Reading) -> bool {
     let Ok(Table { names, .. }) = Table::open(start) else {
         return false;
     };
-    let is_id = |name: &String| match &reading.id_column {
-        Some(column) => name == column,
-        None => name.eq_ignore_ascii_case("id") || name.eq_ignore_ascii_case("uuid"),
-    };
     let is_property = |name: &String| {
         let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
         name.chars().all(is_letter)
     };
-    names.iter().any(is_id)
+    names.iter().any(|name| is_id(name, reading))
         || reading.derive_ids && names.len() > 1 && names.iter().all(is_property)
+}
+
+/// Refuses a table with a title, comments or a second header above the names of its columns. These are recognised by
+/// the name of the ids, or by two properties if no ids are needed.
+pub(super) fn check_header(start: &[u8], told: &Told) -> Result<()> {
+    let (reading, renames) = (&told.reading, &told.columns.renames);
+    let mut declared = BTreeSet::from_iter(renames.keys().map(|name| name.to_lowercase()));
+    for definition in &reading.definitions {
+        declared.extend(
+            definition
+                .properties()?
+                .iter()
+                .map(|it| it.name.to_lowercase()),
+        );
+    }
+    let needs_ids = !reading.derive_ids || reading.id_column.is_some();
+    let is_known = |name: &&str| {
+        if !needs_ids {
+            return declared.contains(&name.to_lowercase());
+        }
+        is_id(name, reading) || renames.get(*name).is_some_and(|new| is_id(new, reading))
+    };
+    let text = String::from_utf8_lossy(start).replace("\r\n", "\n");
+    let lines = (1..).zip(text.trim_start_matches('\u{feff}').split(['\r', '\n']));
+    let mut lines =
+        lines.filter(|(_, line)| !line.starts_with("sep=") && words(line).next().is_some());
+    let known = |line: &str| words(line).filter(is_known).count();
+    // A name in quotes may have several lines.
+    let is_title = |line: &str| known(line) == 0 && line.matches('"').count().is_multiple_of(2);
+    let Some((first, title)) = lines.next().filter(|(_, line)| is_title(line)) else {
+        return Ok(());
+    };
+    match lines.find(|(_, line)| known(line) > usize::from(!needs_ids)) {
+        Some((header, _)) => Err(no_header(first, words(title).next().unwrap_or_default())
+            .with_hint(format!(
+                "remove the lines above line {header}, which has the names of the columns"
+            ))),
+        None => Ok(()),
+    }
+}
+
+/// The cells of a line that are not empty, whatever separates them.
+fn words(line: &str) -> impl Iterator<Item = &str> {
+    let cells = line
+        .split([',', ';', '\t', '|'])
+        .map(|cell| cell.trim().trim_matches('"').trim());
+    cells.filter(|cell| !cell.is_empty())
+}
+
+fn no_header(line: u64, title: &str) -> Error {
+    let message = format!("line {line} (`{}`) is not a header", beginning(title));
+    Error::new(Kind::Incompatible, message)
+}
+
+fn is_id(name: &str, reading: &Reading) -> bool {
+    match &reading.id_column {
+        Some(column) => name == column,
+        None => name.eq_ignore_ascii_case("id") || name.eq_ignore_ascii_case("uuid"),
+    }
 }
 
 /// The character that separates the cells of the header, or those below a title.
@@ -164,12 +219,8 @@ impl<R: Read> Table<R> {
             .rposition(|cell| !cell.trim().is_empty())
             .map_or(0, |at| at + 1);
         if may_follow_title && filled > 1 {
-            let title = beginning(&self.names[0]);
-            return Err(Error::new(
-                Kind::Incompatible,
-                format!("line {header} (`{title}`) is not a header"),
-            )
-            .with_hint("remove the lines above the names of the columns"));
+            return Err(no_header(header, &self.names[0])
+                .with_hint("remove the lines above the names of the columns"));
         }
         let (count, wanted) = (cells.len(), self.names.len());
         row.fault = (count < wanted || filled > wanted).then(|| {

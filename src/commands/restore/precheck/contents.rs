@@ -14,6 +14,7 @@ use crate::commands::restore::precheck::duplicates::{Repeated, Repeats};
 use crate::commands::restore::precheck::values::{fits_text, undeclared};
 use crate::error::Result;
 use crate::job::Lane;
+use crate::journal::StateDir;
 use crate::model::stored_name;
 use crate::model::{Definition, Key, PropertyType, Tenant, Times};
 use crate::pipe::{Budget, Source, Vector, Visit};
@@ -63,6 +64,8 @@ pub(in crate::commands::restore) struct Measure<'a> {
     pub selection: &'a Selection,
     /// True to check the types of values, too.
     pub with_types: bool,
+    /// Has room for the ids of a large file.
+    pub state: &'a StateDir,
 }
 
 /// Checks the archive. Its checksums are verified when this returns. `stop` may end the check early.
@@ -111,7 +114,9 @@ async fn read(
 ) -> Result<Contents> {
     let source = archive.source().only(measure.selection.clone());
     let mut reader = Reader::new(measure, !archive.is_ours())?;
-    let mut repeats = (!archive.is_ours()).then(|| Repeats::of(archive.object_count()));
+    let mut repeats = (!archive.is_ours())
+        .then(|| Repeats::of(archive.object_count(), measure.state))
+        .transpose()?;
     let mut ids = measure.selection.ids.is_some().then(BTreeSet::new);
     for bounds in source.lanes() {
         let mut lane = Lane::alone(bounds);
@@ -120,7 +125,7 @@ async fn read(
             let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
             page.objects.walk(&mut reader)?;
             if let Some(repeats) = &mut repeats {
-                page.keys.iter().for_each(|key| repeats.see(key));
+                page.keys.iter().try_for_each(|key| repeats.see(key))?;
             }
             if let Some(ids) = &mut ids {
                 ids.extend(page.keys.iter().map(|key| key.id));
@@ -136,7 +141,7 @@ async fn read(
         }
     }
     if let Some(repeats) = repeats {
-        reader.found.repeated = repeats.all(&source, stop).await?;
+        reader.found.repeated = repeats.all(stop)?;
     }
     reader.found.distinct_ids = ids.map(|ids| ids.len() as u64);
     Ok(reader.found)
@@ -355,6 +360,7 @@ mod tests {
                 there: None,
                 selection: &selection,
                 with_types: false,
+                state: &StateDir::look(folder.path()),
             };
             let told = told(&archive, &measure).unwrap().unwrap();
             let read = read(&archive, &measure, || Ok(())).await.unwrap();
@@ -379,6 +385,7 @@ mod tests {
                 there: None,
                 selection: &selection,
                 with_types: false,
+                state: &StateDir::look(folder.path()),
             };
             let found = read_contents(&archive, &measure, || Ok(())).await.unwrap();
             let all = found
@@ -409,6 +416,7 @@ mod tests {
             there: None,
             selection: &selection,
             with_types: false,
+            state: &StateDir::look(folder.path()),
         };
         assert!(told(&archive, &measure).unwrap().is_some());
         let error = read_contents(&archive, &measure, || Ok(()))

@@ -1,20 +1,20 @@
 //! Finds ids that occur more than once in a document of another program. The server keeps only the last object of each.
 //!
-//! Memory is limited: the keys of a large document are divided into parts, and the document is read once for each part.
+//! Memory is limited: the keys of a large document are divided into parts, and all but one wait in scratch files.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fs::File;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Seek as _, Write as _};
 
-use crate::archive::ArchiveSource;
-use crate::error::Result;
-use crate::job::Lane;
-use crate::model::{Key, Tenant};
-use crate::pipe::{Budget, Source};
+use crate::error::{IoContext as _, Result};
+use crate::journal::StateDir;
+use crate::model::{Key, ObjectId, Tenant};
 
-/// The maximum number of keys in memory.
+/// The number of keys in a part, unless there are more than [`MAX_PARTS`] parts.
 const AT_ONCE: u64 = 1 << 20;
-
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
+/// Each part is an open file.
+const MAX_PARTS: u64 = 200;
 
 /// The repeated ids of a tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,9 +29,8 @@ pub(in crate::commands::restore) struct Repeated {
 
 /// Finds keys that were seen before.
 pub(in crate::commands::restore) struct Repeats {
-    /// The part of the keys that is currently in memory.
-    part: u64,
-    parts: u64,
+    /// The keys of all parts but one.
+    waiting: Vec<BufWriter<File>>,
     seen: HashSet<u64>,
     /// How often each key was repeated.
     again: HashMap<u64, u64>,
@@ -40,24 +39,27 @@ pub(in crate::commands::restore) struct Repeats {
 
 impl Repeats {
     /// Chooses the number of parts for this number of objects.
-    pub(super) fn of(objects: u64) -> Self {
-        Repeats::in_parts(objects.div_ceil(AT_ONCE).max(1))
+    pub(super) fn of(objects: u64, state: &StateDir) -> Result<Self> {
+        Repeats::in_parts(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
     }
 
-    fn in_parts(parts: u64) -> Self {
-        Repeats {
-            part: 0,
-            parts,
+    fn in_parts(parts: u64, state: &StateDir) -> Result<Self> {
+        let waiting = (1..parts).map(|_| state.scratch_file().map(BufWriter::new));
+        Ok(Repeats {
+            waiting: waiting.collect::<Result<_>>()?,
             seen: HashSet::new(),
             again: HashMap::new(),
             found: BTreeMap::new(),
-        }
+        })
     }
 
-    pub(super) fn see(&mut self, key: &Key) {
+    pub(super) fn see(&mut self, key: &Key) -> Result<()> {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(key);
-        if hash % self.parts != self.part || self.seen.insert(hash) {
-            return;
+        let part = hash % (self.waiting.len() as u64 + 1);
+        match self.waiting.get_mut(part as usize) {
+            Some(file) => return write_key(file, key).doing(failure),
+            None if self.seen.insert(hash) => return Ok(()),
+            None => {}
         }
         let repeated = self.found.entry(key.tenant.clone()).or_default();
         let again = self.again.entry(hash).or_default();
@@ -65,40 +67,55 @@ impl Repeats {
         repeated.ids += u64::from(*again == 1);
         repeated.objects += 1;
         repeated.such_as.get_or_insert_with(|| key.clone());
+        Ok(())
     }
 
-    /// All repeated ids, after the source was read completely for the first part of its keys.
-    pub(super) async fn all(
+    /// All repeated ids, after every key was seen.
+    pub(super) fn all(
         mut self,
-        source: &ArchiveSource,
         mut stop: impl FnMut() -> Result<()>,
     ) -> Result<BTreeMap<Tenant, Repeated>> {
-        while self.part + 1 < self.parts {
-            self.part += 1;
+        for file in std::mem::take(&mut self.waiting) {
+            stop()?;
             self.seen.clear();
             self.again.clear();
-            for bounds in source.lanes() {
-                let mut lane = Lane::alone(bounds);
-                loop {
-                    stop()?;
-                    let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
-                    page.keys.iter().for_each(|key| self.see(key));
-                    if page.is_last {
-                        break;
-                    }
-                    lane.cursor = page.end;
-                    tokio::task::yield_now().await;
-                }
+            let mut file = file.into_inner().map_err(io::Error::from).doing(failure)?;
+            file.rewind().doing(failure)?;
+            let mut file = BufReader::new(file);
+            while !file.fill_buf().doing(failure)?.is_empty() {
+                self.see(&read_key(&mut file).doing(failure)?)?;
             }
         }
         Ok(self.found)
     }
 }
 
+fn failure() -> String {
+    "cannot keep the ids in the state directory".to_owned()
+}
+
+fn write_key(file: &mut BufWriter<File>, key: &Key) -> io::Result<()> {
+    let tenant = key.tenant.as_str().as_bytes();
+    file.write_all(&key.id.0)?;
+    file.write_all(&(tenant.len() as u32).to_le_bytes())?;
+    file.write_all(tenant)
+}
+
+fn read_key(file: &mut BufReader<File>) -> io::Result<Key> {
+    let (mut id, mut length, mut tenant) = ([0; 16], [0; 4], String::new());
+    file.read_exact(&mut id)?;
+    file.read_exact(&mut length)?;
+    file.take(u32::from_le_bytes(length).into())
+        .read_to_string(&mut tenant)?;
+    Ok(Key {
+        tenant: Tenant::named(&tenant),
+        id: ObjectId(id),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::ObjectId;
 
     fn key(tenant: &str, number: u128) -> Key {
         Key {
@@ -114,13 +131,12 @@ mod tests {
             .chain([key("a", 3), key("b", 3), key("a", 3), key("a", 4)])
             .collect();
         for parts in [1, 2, 7] {
-            let mut repeats = Repeats::in_parts(parts);
-            for part in 0..parts {
-                repeats.part = part;
-                keys.iter().for_each(|key| repeats.see(key));
-            }
-            assert_eq!(repeats.found.len(), 1, "{parts}");
-            let found = &repeats.found[&Tenant::named("a")];
+            let folder = tempfile::tempdir().unwrap();
+            let mut repeats = Repeats::in_parts(parts, &StateDir::look(folder.path())).unwrap();
+            keys.iter().for_each(|key| repeats.see(key).unwrap());
+            let found = repeats.all(|| Ok(())).unwrap();
+            assert_eq!(found.len(), 1, "{parts}");
+            let found = &found[&Tenant::named("a")];
             assert_eq!((found.ids, found.objects), (2, 3), "{parts}");
         }
     }

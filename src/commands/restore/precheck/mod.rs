@@ -84,6 +84,7 @@ impl Precheck<'_> {
                 there,
                 selection: &selection,
                 with_types: !self.request.reshape.is_empty(),
+                state: &self.session.state,
             };
             read_contents(self.archive, &measure, || self.session.stop.check()).await
         };

@@ -1,0 +1,224 @@
+//! The files that objects are read from: what each is, and the hash of all their bytes, which costs no pass of its own.
+
+use std::io::{self, BufReader, Read as _};
+use std::sync::{Arc, OnceLock};
+
+use super::hash::TreeHash;
+use super::reading::Told;
+use super::table;
+use crate::archive::layout::Location;
+use crate::archive::layout::document::bytes::recognise;
+use crate::error::{Error, Kind, Result};
+use crate::format::parquet::Input;
+use crate::format::{Codec, Decoder};
+use crate::storage::{Handle, Stream};
+use crate::sync::Mutex;
+
+/// The extensions of files with one object in each row.
+pub(super) const TABLES: [&str; 5] = ["parquet", "csv", "tsv", "jsonl", "ndjson"];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Syntax {
+    Json,
+    Csv,
+    Parquet,
+}
+
+pub(super) struct File {
+    pub at: Location,
+    pub syntax: Syntax,
+    pub codec: Codec,
+    length: u64,
+}
+
+impl File {
+    /// Recognises a file by its first bytes. Refuses what is known not to be readable, by its name.
+    pub fn of(at: Location, told: &Told) -> Result<Self> {
+        let (codec, handle) = (recognise(&*at.storage, &at.key)?, at.storage.read(&at.key)?);
+        let (length, extension) = (handle.length()?, table::extension(&at.key));
+        // Without the name of a table, its whole header is needed.
+        let size = if TABLES.contains(&extension.as_str()) {
+            2 << 10
+        } else {
+            64 << 10
+        };
+        let text = Decoder::new(codec, BufReader::with_capacity(size, Stream::new(handle)))?;
+        let mut start = Vec::new();
+        // Those who read the text report what is wrong with it.
+        let _ = text.take(size as u64).read_to_end(&mut start);
+        let unsupported = |what: &str, hint: &str| {
+            Err(Error::new(Kind::Incompatible, format!("the file is {what}")).with_hint(hint))
+        };
+        let syntax = match start[..] {
+            [b'P', b'A', b'R', b'1', ..] if codec == Codec::None => Syntax::Parquet,
+            [b'P', b'A', b'R', b'1', ..] => {
+                return unsupported("compressed Parquet", "decompress it first");
+            }
+            [b'P', b'A', b'R', b'E', ..] if extension == "parquet" => {
+                return unsupported("encrypted Parquet", "decrypt it first");
+            }
+            [0xff, 0xfe, ..]
+            | [0xfe, 0xff, ..]
+            | [1..=255, 0, 1..=255, 0, ..]
+            | [0, 1..=255, 0, 1..=255, ..] => {
+                return unsupported("UTF-16", "save it as UTF-8");
+            }
+            [b'P', b'K', 3, 4, ..] => {
+                return unsupported(
+                    "a workbook or another ZIP file",
+                    "save the table as CSV in UTF-8, or unpack the file",
+                );
+            }
+            _ if is_server_backup(&at.key) && start.starts_with(b"{\"startedAt\":") => {
+                return Err(server_backup("the file belongs to"));
+            }
+            _ if table::is_csv(&start, &at.key, &told.reading) => {
+                table::check_header(&start, told)?;
+                Syntax::Csv
+            }
+            _ => Syntax::Json,
+        };
+        Ok(File {
+            at,
+            syntax,
+            codec,
+            length,
+        })
+    }
+
+    pub fn name(&self) -> &str {
+        self.at.key.rsplit('/').next().unwrap_or_default()
+    }
+}
+
+/// True for the names of the files that describe a server's physical backup.
+pub(super) fn is_server_backup(key: &str) -> bool {
+    matches!(
+        key.rsplit('/').next(),
+        Some("backup_config.json" | "backup.json")
+    )
+}
+
+pub(super) fn server_backup(subject: &str) -> Error {
+    let message = format!("{subject} a backup of the server itself, with its internal files");
+    Error::new(Kind::Incompatible, message)
+        .with_hint("only a server can restore it, with `POST /v1/backups/BACKEND/ID/restore`")
+}
+
+/// Files whose bytes count as one sequence.
+pub(super) struct Files {
+    pub all: Vec<File>,
+    /// Where each file starts in the sequence, and where the last one ends.
+    starts: Vec<u64>,
+    tree: Mutex<TreeHash>,
+    hash: OnceLock<String>,
+}
+
+impl Files {
+    pub fn new(all: Vec<File>) -> Arc<Self> {
+        let (mut starts, mut end) = (vec![0], 0);
+        for file in &all {
+            end += file.length;
+            starts.push(end);
+        }
+        Arc::new(Files {
+            all,
+            starts,
+            tree: Mutex::new(TreeHash::new(end)),
+            hash: OnceLock::new(),
+        })
+    }
+
+    /// The size of all files, in bytes.
+    pub fn length(&self) -> u64 {
+        self.starts[self.all.len()]
+    }
+
+    /// Opens a file. What is read from it is added to the hash.
+    pub fn open(self: &Arc<Self>, index: usize) -> Result<OpenFile> {
+        let Location { storage, key } = &self.all[index].at;
+        Ok(OpenFile {
+            handle: storage.read(key)?,
+            files: self.clone(),
+            index,
+        })
+    }
+
+    /// The hash of all bytes; hexadecimal. Reads only those that nobody has read yet.
+    pub fn hash(&self) -> Result<String> {
+        if let Some(hash) = self.hash.get() {
+            return Ok(hash.clone());
+        }
+        let hash = self
+            .tree
+            .lock()
+            .finish(&|offset, count| self.read(offset, count))?;
+        Ok(self.hash.get_or_init(|| hash.to_hex().to_string()).clone())
+    }
+
+    fn read(&self, mut offset: u64, count: u64) -> Result<Vec<u8>> {
+        let mut bytes = vec![0; count as usize];
+        let mut rest = &mut bytes[..];
+        while !rest.is_empty() {
+            let index = self.starts.partition_point(|start| *start <= offset) - 1;
+            let count = (self.starts[index + 1] - offset).min(rest.len() as u64);
+            let (part, others) = rest.split_at_mut(count as usize);
+            let Location { storage, key } = &self.all[index].at;
+            storage
+                .read(key)?
+                .read_exact_at(part, offset - self.starts[index])?;
+            (offset, rest) = (offset + count, others);
+        }
+        Ok(bytes)
+    }
+}
+
+/// One of the [`Files`], with the length that it had when it was recognised.
+pub(super) struct OpenFile {
+    handle: Box<dyn Handle>,
+    files: Arc<Files>,
+    index: usize,
+}
+
+impl OpenFile {
+    fn add_to_hash(&self, offset: u64, bytes: &[u8]) {
+        let files = &self.files;
+        // The file may have grown.
+        let left = Input::length(self).saturating_sub(offset);
+        if files.hash.get().is_none() {
+            let bytes = &bytes[..left.min(bytes.len() as u64) as usize];
+            files
+                .tree
+                .lock()
+                .add(files.starts[self.index] + offset, bytes);
+        }
+    }
+}
+
+impl Handle for OpenFile {
+    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
+        self.handle.read_exact_at(buffer, offset)?;
+        self.add_to_hash(offset, buffer);
+        Ok(())
+    }
+
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let count = self.handle.read_at(buffer, offset)?;
+        self.add_to_hash(offset, &buffer[..count]);
+        Ok(count)
+    }
+
+    fn length(&self) -> Result<u64> {
+        self.handle.length()
+    }
+}
+
+impl Input for OpenFile {
+    fn length(&self) -> u64 {
+        self.files.all[self.index].length
+    }
+
+    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
+        Handle::read_exact_at(self, buffer, offset)
+    }
+}
