@@ -97,7 +97,8 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<Found>> {
         return document::find(at);
     }
     let is_finished = entries.iter().any(|(name, _)| name == "manifest.json");
-    if !is_finished || !Staging::of(&*at.storage, &at.key).is_published_with(&entries) {
+    let staging = Staging::of(&*at.storage, &at.key);
+    if !is_finished || !staging.is_published_with(&entries) && staging.is_unfinished()? {
         return Ok(None);
     }
     match read_head(at) {

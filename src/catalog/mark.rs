@@ -49,7 +49,7 @@ impl Mark {
 }
 
 /// True if the archive can be opened.
-pub(super) fn is_there(storage: &dyn Storage, archive: &str) -> Result<bool> {
+pub(crate) fn is_there(storage: &dyn Storage, archive: &str) -> Result<bool> {
     match storage.is_folder(archive)? {
         true => storage.exists(&format!("{archive}/{MANIFEST}")),
         false => storage.exists(archive),

@@ -31,6 +31,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The names of files of prunes begin with this. Those of readers are hexadecimal.
 const PRUNE: &str = "prune-";
 
+/// A prune that may not delete its file writes a second one, whose name has this ending.
+const WITHDRAWN: &str = "-withdrawn";
+
 /// A prune whose file is valid for longer has a wrong clock, and its file would last for ever.
 const LONGEST_PRUNE: SignedDuration = SignedDuration::from_hours(24);
 
@@ -215,15 +218,24 @@ impl Announcement {
     }
 
     pub fn withdraw(&self, storage: &dyn Storage) -> Result<()> {
-        remove(storage, &self.folder, &self.key)
+        remove(storage, &self.folder, &self.key).or_else(|error| {
+            let key = format!("{}{WITHDRAWN}", self.key);
+            let past = Timestamp::UNIX_EPOCH;
+            match error.kind() {
+                Kind::Exhausted | Kind::Interrupted => Err(error),
+                _ => write(storage, &self.folder, &key, "a prune", past),
+            }
+        })
     }
 }
 
 /// True if a prune is about to delete the archive. The file of a killed prune counts for a short time only.
 pub(super) fn is_announced(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<bool> {
     let folder = folder(archive);
-    for (name, _) in storage.list(&folder)? {
-        if !name.starts_with(PRUNE) {
+    let files = storage.list(&folder)?.into_iter();
+    let names: BTreeSet<String> = files.map(|(name, _)| name).collect();
+    for name in &names {
+        if !name.starts_with(PRUNE) || names.contains(&format!("{name}{WITHDRAWN}")) {
             continue;
         }
         let note: Option<Note> = read(storage, &format!("{folder}/{name}"))?;

@@ -37,8 +37,18 @@ pub enum Removal {
 pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Removal> {
     let mut deletion = Deletion::new(storage, archive, now);
     loop {
-        if let Some(removal) = deletion.step()? {
-            return Ok(removal);
+        match deletion.step() {
+            Ok(None) => {}
+            Ok(Some(removal)) => return Ok(removal),
+            // Nobody knows whether the storage still deletes the archive: the announcement stays until it is out of date.
+            Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
+                return Err(error);
+            }
+            Err(error) => {
+                // The refusal is the error to report. What remains expires by itself.
+                let _ = deletion.give_up();
+                return Err(error);
+            }
         }
     }
 }
@@ -72,8 +82,7 @@ impl<'a> Deletion<'a> {
         }
     }
 
-    /// Takes the next step; returns the result after the last one. After an error the announcement stays until it is
-    /// out of date, because nobody knows whether the storage still deletes the archive.
+    /// Takes the next step; returns the result after the last one.
     fn step(&mut self) -> Result<Option<Removal>> {
         self.next = match &self.next {
             Step::Announce => {
@@ -92,6 +101,15 @@ impl<'a> Deletion<'a> {
             }
         };
         Ok(None)
+    }
+
+    /// Lets others read an archive that the storage has refused to delete.
+    fn give_up(&self) -> Result<()> {
+        self.announcement.withdraw(self.storage)?;
+        if is_there(self.storage, self.archive)? {
+            self.storage.remove(&Mark::key(self.archive))?;
+        }
+        Ok(())
     }
 
     fn delete(&self) -> Result<Removal> {
@@ -119,6 +137,11 @@ impl<'a> Deletion<'a> {
         remove_all(storage, archive)?;
         Ok(Removal::Done)
     }
+}
+
+/// The time until which the store has locked an archive that is a folder. Its manifest is its newest file.
+pub(crate) fn locked_until(storage: &dyn Storage, archive: &str) -> Result<Option<Timestamp>> {
+    storage.locked_until(&format!("{archive}/{MANIFEST}"))
 }
 
 /// False if the file was not written because the disk is full.

@@ -133,6 +133,10 @@ impl Storage for Hooked {
         self.inner.list(folder)
     }
 
+    fn locked_until(&self, key: &str) -> Result<Option<jiff::Timestamp>> {
+        self.inner.locked_until(key)
+    }
+
     fn can_rename(&self) -> bool {
         self.can_rename
     }

@@ -20,6 +20,7 @@ mod staging;
 pub use destination::{Destination, hurried, is_remote, open, open_for_group};
 pub use hooked::{Call, Hooked};
 pub use local::Local;
+pub(crate) use remote::meaning::is_locked;
 pub use staging::{Staging, maybe_unfinished};
 
 use std::io::Read as _;
@@ -90,6 +91,13 @@ pub trait Storage: Send + Sync {
 
     /// Removes a file, or a folder with its content. A missing one is not an error.
     fn remove(&self, key: &str) -> Result<()>;
+
+    /// The time until which the store keeps an object whatever is asked of it, if it says so. For a legal hold this is
+    /// the last possible time.
+    fn locked_until(&self, key: &str) -> Result<Option<jiff::Timestamp>> {
+        let _ = key;
+        Ok(None)
+    }
 
     /// Removes a folder if it is empty. Object stores have no empty folders.
     fn remove_empty(&self, folder: &str) -> Result<()>;

@@ -1,7 +1,8 @@
 //! An archive that is being written and is not published yet.
 //!
 //! If the storage can rename, the archive has a hidden name that ends in `.partial` until it is published. Otherwise
-//! it has its final name from the start, and a marker file in its folder shows that it is unfinished.
+//! it has its final name from the start, and a marker file in its folder shows that it is unfinished. A versioned
+//! bucket that is undeleted brings that file back; the report beside the archive, which is written later, overrules it.
 
 use super::Storage;
 use crate::disk::hidden_name;
@@ -54,9 +55,19 @@ impl<'a> Staging<'a> {
             // One request; to ask whether it exists takes two.
             false => match self.storage.read_whole(&self.mark(), u64::MAX) {
                 Err(error) if error.kind() == Kind::NotFound => Ok(false),
-                read => read.map(|_| true),
+                read => read.and_then(|_| Ok(!self.was_finished()?)),
             },
         }
+    }
+
+    /// The key of the report, which a backup writes after it has published the archive.
+    pub(crate) fn report(&self) -> String {
+        format!(".{}.report.json", self.name)
+    }
+
+    /// True if the backup of this archive came to its end.
+    pub(crate) fn was_finished(&self) -> Result<bool> {
+        self.storage.exists(&self.report())
     }
 
     /// True if the name belongs to a published archive, or to anything else that must not be replaced.
@@ -65,7 +76,7 @@ impl<'a> Staging<'a> {
         Ok(has_name && (self.storage.can_rename() || !self.is_unfinished()?))
     }
 
-    /// Like [`Staging::is_published`], for a folder with these entries.
+    /// True if a folder with these entries is published for certain. If not, [`Staging::is_unfinished`] decides.
     pub fn is_published_with(&self, entries: &[(String, u64)]) -> bool {
         self.storage.can_rename() || entries.iter().all(|(name, _)| name != UNFINISHED)
     }

@@ -17,7 +17,7 @@ use crate::desk::Desk;
 /// A destination, with the folder in which its files are.
 pub struct Place {
     pub address: &'static str,
-    folder: PathBuf,
+    pub folder: PathBuf,
 }
 
 pub fn places(desk: &Desk) -> [Place; 2] {
@@ -76,7 +76,7 @@ impl Place {
     }
 
     /// Lets two hours pass for the deletions that have begun.
-    fn age_deletions(&self) {
+    pub fn age_deletions(&self) {
         for entry in std::fs::read_dir(&self.folder).unwrap() {
             let path = entry.unwrap().path();
             if path.extension().is_some_and(|end| end == "deleted") {
@@ -284,7 +284,7 @@ fn no_decision_depends_on_the_catalogue_file() {
     }
 }
 
-fn file_name(path: &Path) -> String {
+pub fn file_name(path: &Path) -> String {
     path.file_name().unwrap().to_str().unwrap().to_owned()
 }
 

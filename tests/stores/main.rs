@@ -1,9 +1,12 @@
 //! Archives on a local disk and in an object store: the same commands, the same result, whatever happens on the way.
 
+mod azure;
 mod backups;
 mod conformance;
 mod desk;
 mod faults;
 mod object_store;
+mod recovery;
+mod refusals;
 mod settings;
 mod thousands;

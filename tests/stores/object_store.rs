@@ -35,7 +35,21 @@ pub enum StoreFault {
     NotFound,
     /// 404 NoSuchBucket. Without this fault, the emulator creates a missing bucket.
     NoSuchBucket,
+    /// This status and body; nothing is done.
+    Answer(u16, &'static str),
+    /// 301, with the region of the bucket in a header.
+    Moved,
+    /// The request is served after this time.
+    Late(Duration),
+    /// The request is served, and the answer has this header.
+    Header(&'static str, &'static str),
 }
+
+/// What a key without the permission gets.
+pub const DENIED: StoreFault = StoreFault::Answer(
+    403,
+    "<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>",
+);
 
 type Plan = Arc<dyn Fn(&Method, &str) -> Option<StoreFault> + Send + Sync>;
 
@@ -46,6 +60,7 @@ pub struct ObjectStore {
     url: String,
     plan: Arc<Mutex<Option<Plan>>>,
     served: Arc<Mutex<VecDeque<(Method, String)>>>,
+    uploads: Arc<Mutex<Vec<HeaderMap>>>,
 }
 
 /// What answers the requests.
@@ -145,8 +160,12 @@ impl ObjectStore {
             .unwrap();
         let plan: Arc<Mutex<Option<Plan>>> = Arc::default();
         let served: Arc<Mutex<VecDeque<(Method, String)>>> = Arc::default();
-        let (planned, seen) = (plan.clone(), served.clone());
+        let uploads: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
+        let (planned, seen, uploaded) = (plan.clone(), served.clone(), uploads.clone());
         let answer = move |request: Request| {
+            if request.method() == Method::PUT {
+                uploaded.lock().unwrap().push(request.headers().clone());
+            }
             let (service, plan, seen) = (service.clone(), planned.clone(), seen.clone());
             async move {
                 let (method, path) = (request.method().clone(), request.uri().path().to_owned());
@@ -171,6 +190,7 @@ impl ObjectStore {
             url,
             plan,
             served,
+            uploads,
         }
     }
 
@@ -215,6 +235,11 @@ impl ObjectStore {
         self.folder.path().join(BUCKET).join(key)
     }
 
+    /// The headers of the uploads since the last call.
+    pub fn uploads(&self) -> Vec<HeaderMap> {
+        std::mem::take(&mut self.uploads.lock().unwrap())
+    }
+
     /// What was asked for since the last call.
     pub fn requests(&self) -> Vec<(Method, String)> {
         self.served.lock().unwrap().drain(..).collect()
@@ -240,6 +265,18 @@ async fn serve(service: &Service, request: Request, fault: Option<StoreFault>) -
             let text = "<Error><Code>NoSuchBucket</Code></Error>";
             return status(StatusCode::NOT_FOUND, text);
         }
+        Some(StoreFault::Answer(code, text)) => {
+            // A client that is still sending would see a broken connection in place of the answer.
+            let _ = axum::body::to_bytes(request.into_body(), usize::MAX).await;
+            return status(StatusCode::from_u16(code).unwrap(), text);
+        }
+        Some(StoreFault::Moved) => {
+            let mut answer = status(StatusCode::MOVED_PERMANENTLY, "");
+            let region = HeaderValue::from_static("eu-north-1");
+            answer.headers_mut().insert("x-amz-bucket-region", region);
+            return answer;
+        }
+        Some(StoreFault::Late(delay)) => tokio::time::sleep(delay).await,
         Some(StoreFault::ResetBefore) => cut(),
         Some(StoreFault::Silence) => tokio::time::sleep(Duration::from_secs(3600)).await,
         _ => {}
@@ -264,6 +301,11 @@ async fn serve(service: &Service, request: Request, fault: Option<StoreFault>) -
         Some(StoreFault::WrongTag) => {
             let other = HeaderValue::from_static("\"00000000000000000000000000000000\"");
             answer.headers_mut().insert("etag", other);
+            answer
+        }
+        Some(StoreFault::Header(name, value)) => {
+            let value = HeaderValue::from_static(value);
+            answer.headers_mut().insert(name, value);
             answer
         }
         Some(StoreFault::HalfABody) => half(answer).await,

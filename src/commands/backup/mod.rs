@@ -433,7 +433,7 @@ async fn take_lease(
 /// overcome.
 pub(super) fn check_destination<T>(checked: Result<T>, flag: &str) -> Result<T> {
     checked.map_err(|error| match error.kind() {
-        Kind::Exhausted | Kind::Unauthorised => error,
+        Kind::Exhausted | Kind::Unauthorised | Kind::Usage => error,
         _ => {
             let elsewhere = || format!("choose another folder with {flag}");
             let hint = error.hint().map_or_else(elsewhere, str::to_owned);

@@ -13,7 +13,7 @@ use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, is_meant, matches_glob, selected_by};
-use crate::storage::Storage;
+use crate::storage::{Staging, Storage};
 
 /// The number of archives that are opened at the same time in a folder.
 const IN_FOLDER: usize = 8;
@@ -58,7 +58,13 @@ impl Listing {
                 Some(entry) => Some((*entry).clone()),
                 None => Archived::open(storage, name)?,
             };
-            let Some(entry) = entry else { return Ok(None) };
+            let Some(entry) = entry else {
+                let was_finished = names.contains_key(&Staging::of(&**storage, name).report());
+                return match was_finished && !is_deleted.contains(name) {
+                    true => Err(unrecognisable(&storage.path(name))),
+                    false => Ok(None),
+                };
+            };
             let is_verified = names.contains_key(&Verification::key(name));
             let verification = match is_verified {
                 true => Verification::of(&**storage, name, &entry.seal)?,
@@ -174,21 +180,23 @@ impl Listing {
         let is_selected = |name: &str| {
             patterns.is_empty() || patterns.iter().any(|pattern| matches_glob(pattern, name))
         };
-        let named = self
-            .unreadable
-            .iter()
-            .filter_map(|(file, _)| file.rsplit_once("_full_"));
-        match named
-            .map(|(name, _)| name)
-            .find(|name| is_selected(name) && !known.contains(*name))
-        {
-            None => Ok(()),
-            Some(name) => Err(Error::new(
-                Kind::Difference,
-                format!("no archive of `{name}` can be read"),
-            )
-            .with_hint("back the collection up again, or name the other collections")),
-        }
+        let is_lost = |name: &&str| is_selected(name) && !known.contains(*name);
+        let mut lost = self.unreadable.iter().filter_map(|(file, error)| {
+            let name = file.rsplit_once("_full_").map(|(name, _)| name);
+            Some((name.filter(is_lost)?, error))
+        });
+        let Some((name, error)) = lost.next_back() else {
+            return Ok(());
+        };
+        let message = format!("no archive of `{name}` can be read");
+        Err(match (error.kind(), error.hint()) {
+            // The store refuses an archive that may be intact.
+            (kind @ (Kind::SourceRefused | Kind::Unauthorised), Some(hint)) => {
+                Error::new(kind, format!("{message}: {error}")).with_hint(hint)
+            }
+            _ => Error::new(Kind::Difference, message)
+                .with_hint("back the collection up again, or name the other collections"),
+        })
     }
 
     /// Warns about files that look like archives and count for nothing.
@@ -253,6 +261,15 @@ impl Listing {
         }
         Ok(())
     }
+}
+
+/// The error for an archive that was finished once, and no longer looks like one.
+fn unrecognisable(path: &Path) -> Error {
+    let message = format!(
+        "`{}` is damaged: its header or its manifest is missing",
+        path.display()
+    );
+    Error::new(Kind::Difference, message)
 }
 
 /// A document that was written again has another length. The length of a folder says nothing.

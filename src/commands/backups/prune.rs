@@ -14,7 +14,7 @@ use crate::commands::backups::runs::prune_runs;
 use crate::commands::backups::{Scope, open};
 use crate::commands::session::Session;
 use crate::error::{IoContext as _, Result};
-use crate::storage::Storage;
+use crate::storage::{Storage, is_locked};
 
 /// What `backups prune` was asked for.
 #[derive(Clone, Debug)]
@@ -192,10 +192,32 @@ fn judge(
             *fate = Fate::Needed(needed);
         }
     }
+    keep_locked(storage, &archives, &mut fates, now)?;
     let verdicts = archives.into_iter().zip(fates);
     Ok(verdicts
         .map(|(archived, fate)| Verdict { archived, fate })
         .collect())
+}
+
+/// A versioned bucket would accept the deletion of a locked archive, hide it, and free nothing.
+fn keep_locked(
+    storage: &dyn Storage,
+    archives: &[Archived],
+    fates: &mut [Fate],
+    now: Timestamp,
+) -> Result<()> {
+    let deleted = (0..fates.len()).filter(|at| fates[*at] == Fate::Deleted);
+    let deleted: Vec<usize> = deleted.collect();
+    let look = |at: usize| catalog::locked_until(storage, &archives[at].entry.file);
+    for (place, until) in in_parallel(storage, &deleted, look) {
+        let why = match until?.filter(|until| *until > now) {
+            None => continue,
+            Some(until) if until == Timestamp::MAX => "locked by a legal hold".to_owned(),
+            Some(until) => format!("locked by the store until {until:.0}"),
+        };
+        fates[deleted[place]] = Fate::Needed(why);
+    }
+    Ok(())
 }
 
 /// The number of archives that the last `runs` runs have made. `are_repeats` has the newest archive first.
@@ -292,13 +314,23 @@ pub fn prune(
     for (place, removal) in in_parallel(&*storage, &deleted, remove) {
         match removal {
             Ok(removal) => pruned.add(session, deleted[place], removal),
+            Err(error) if is_locked(&error) => session.warn(&format!(
+                "`{}` is kept, because it is still locked: {error}",
+                deleted[place].entry.file
+            )),
             Err(error) => outcome = outcome.and(Err(error)),
         }
     }
     for name in &plan.leftovers {
         outcome = outcome.and_then(|()| {
             session.stop.check()?;
-            catalog::remove_rest(&*storage, name, now).map(drop)
+            match catalog::remove_rest(&*storage, name, now) {
+                Err(error) if is_locked(&error) => {
+                    session.warn(&format!("files of `{name}` are still locked: {error}"));
+                    Ok(())
+                }
+                removed => removed.map(drop),
+            }
         });
     }
     forget(session, &storage, &pruned.deleted);
@@ -324,10 +356,15 @@ fn changed_groups(storage: &dyn Storage, plan: &PrunePlan) -> Result<BTreeSet<Gr
         .map(|(name, _)| name)
         .collect();
     let deleted = catalog::leftovers(names.iter().map(String::as_str));
-    let is_gone = |file: &String| !names.contains(file) || deleted.contains(file);
-    let kept = plan.verdicts.iter().filter(|it| it.fate != Fate::Deleted);
-    let gone = kept.filter(|it| is_gone(&it.archived.entry.file));
-    Ok(gone.map(|it| it.archived.entry.group()).collect())
+    let mut changed = BTreeSet::new();
+    for kept in plan.verdicts.iter().filter(|it| it.fate != Fate::Deleted) {
+        let file = &kept.archived.entry.file;
+        // A prune that was refused, and a bucket that was undeleted, leave marks beside whole archives.
+        if !names.contains(file) || deleted.contains(file) && !catalog::is_there(storage, file)? {
+            changed.insert(kept.archived.entry.group());
+        }
+    }
+    Ok(changed)
 }
 
 impl PrunedArchives {

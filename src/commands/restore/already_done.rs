@@ -1,5 +1,8 @@
 //! Repeats the result of a finished restore if the target collection is unchanged since then.
 
+use std::path::Path;
+
+use crate::commands::backups::reading;
 use crate::commands::diff::RestoredPart;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::add_to_report;
@@ -35,6 +38,10 @@ pub(super) async fn answer_again(
     }
     for planned in group {
         check_is_as_left(session, planned, state).await?;
+    }
+    if !session.is_dry_run {
+        // Its run may have been killed before it released them. What is left only keeps them from a prune for a while.
+        let _ = reading::forget(&state.spec.identity, state.archives.iter().map(Path::new));
     }
     let archives = match group {
         [_] => "this archive",

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
@@ -17,6 +17,7 @@ use super::meaning;
 use super::profile::Profile;
 use super::service::Service;
 use super::settings;
+use super::transport::Connector;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::read_small;
 
@@ -38,31 +39,57 @@ impl fmt::Display for Address {
     }
 }
 
+/// What some stores with the API of S3 lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Features {
+    pub bulk_delete: bool,
+    pub checksums: bool,
+}
+
 impl Address {
     /// Creates a client for the bucket. Sends no request.
-    pub fn connect(&self) -> Result<Arc<dyn ObjectStore>> {
+    pub(super) fn connect(&self, features: Features) -> Result<Arc<dyn ObjectStore>> {
         // The client of the crate uses the installed provider. Installing it twice changes nothing.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let store: object_store::Result<Arc<dyn ObjectStore>> = match self.service {
-            Service::S3 => self.amazon()?.build().map(|store| Arc::new(store) as _),
-            Service::Google => GoogleCloudStorageBuilder::from_env()
-                .with_client_options(client_options("GOOGLE_")?)
-                .with_bucket_name(&self.bucket)
-                .with_retry(once())
-                .build()
-                .map(|store| Arc::new(store) as _),
-            Service::Azure => MicrosoftAzureBuilder::from_env()
-                .with_client_options(client_options("AZURE_")?)
-                .with_container_name(&self.bucket)
-                .with_retry(once())
-                .build()
-                .map(|store| Arc::new(store) as _),
+            Service::S3 => {
+                let builder = self.amazon(features)?;
+                builder.build().map(|store| Arc::new(store) as _)
+            }
+            Service::Google => {
+                let builder = GoogleCloudStorageBuilder::from_env()
+                    .with_client_options(client_options("GOOGLE_")?)
+                    .with_bucket_name(&self.bucket)
+                    .with_http_connector(Connector::Google)
+                    .with_retry(once());
+                let store = builder.build();
+                if store.is_err() {
+                    settings::check_google_credentials()?;
+                }
+                store.map(|store| Arc::new(store) as _)
+            }
+            Service::Azure => {
+                let builder = MicrosoftAzureBuilder::from_env()
+                    .with_client_options(client_options("AZURE_")?)
+                    .with_container_name(&self.bucket)
+                    .with_retry(once());
+                let store = builder.clone().build().and_then(|plain| {
+                    let connector = Connector::Azure(plain.credentials().clone());
+                    builder.with_http_connector(connector).build()
+                });
+                store.map(|store| Arc::new(store) as _)
+            }
         };
-        store.map_err(|cause| meaning::of(cause, &format!("cannot use `{self}`"), self.service))
+        store.map_err(|cause| {
+            let message = format!("cannot use `{self}`: {}", meaning::innermost(&cause));
+            Error::new(Kind::Usage, message)
+                .with_hint("correct the setting of the object store, or remove it")
+                .with_cause(cause)
+        })
     }
 
     /// Environment variables win over the profile, as in the AWS tools.
-    fn amazon(&self) -> Result<AmazonS3Builder> {
+    fn amazon(&self, features: Features) -> Result<AmazonS3Builder> {
         let profile = Profile::of_environment()?;
         // The variables are checked first, so only a value of the profile can fail here.
         let check = |setting, value: &str| {
@@ -92,7 +119,16 @@ impl Address {
         let mut builder = AmazonS3Builder::from_env()
             .with_client_options(options)
             .with_bucket_name(&self.bucket)
+            .with_http_connector(Connector::S3)
             .with_retry(once());
+        if !features.bulk_delete {
+            builder = builder.with_disable_bulk_delete(true);
+        }
+        // A bucket with Object Lock refuses uploads without a checksum.
+        let chosen = builder.get_config_value(&AmazonS3ConfigKey::Checksum);
+        if features.checksums && chosen.is_none() {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
         if let Some(endpoint) = endpoint {
             check("endpoint", &endpoint)?;
             builder = builder.with_endpoint(endpoint);
@@ -123,7 +159,7 @@ fn client_options(beginning: &str) -> Result<ClientOptions> {
     let usual = ClientOptions::new()
         .with_connect_timeout(Duration::from_secs(10))
         .with_read_timeout(Duration::from_secs(90))
-        .with_timeout(Duration::from_secs(15 * 60));
+        .with_timeout_disabled();
     let options = std::env::vars_os().fold(usual, |options, (name, value)| {
         let name = name.to_str().and_then(|name| name.strip_prefix(beginning));
         let key = name.and_then(|name| name.to_ascii_lowercase().parse().ok());

@@ -11,7 +11,7 @@ use object_store::{
     Error as Cause, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload, UpdateVersion,
 };
 
-use super::meaning::{is_transient, status};
+use super::reply::{Reply, Trouble};
 use crate::storage::Swapped;
 
 /// How often a value is looked at again because it changed before it was written.
@@ -63,8 +63,8 @@ async fn value(
 
 /// True if the store refuses to write where a condition does not hold. `probe` is there afterwards.
 pub(super) async fn are_honoured(store: Arc<dyn ObjectStore>, probe: Path) -> Outcome<bool> {
-    let put =
-        |mode: PutMode| store.put_opts(&probe, PutPayload::from_static(b"probe"), mode.into());
+    // Without a body: a store that refuses a request before it has read the body closes the connection.
+    let put = |mode: PutMode| store.put_opts(&probe, PutPayload::new(), mode.into());
     put(PutMode::Overwrite).await?;
     let other = UpdateVersion {
         e_tag: Some("\"00000000000000000000000000000000\"".to_owned()),
@@ -84,19 +84,25 @@ pub(super) async fn are_honoured(store: Arc<dyn ObjectStore>, probe: Path) -> Ou
 
 fn is_refused<T>(outcome: Outcome<T>) -> Outcome<bool> {
     match outcome {
-        Ok(_) | Err(Cause::NotImplemented { .. }) => Ok(false),
+        Ok(_) => Ok(false),
         Err(cause) if is_refusal(&cause) => Ok(true),
-        // Stores that do not know the condition say so.
-        Err(cause) if matches!(status(&cause), Some(400 | 501)) && !is_transient(&cause) => {
-            Ok(false)
-        }
+        Err(cause) if is_unsupported(&cause) => Ok(false),
         Err(cause) => Err(cause),
     }
 }
 
+/// Stores that do not know a condition may say so.
+fn is_unsupported(cause: &Cause) -> bool {
+    let says_so = |it: Reply| matches!(it.status, 400 | 501) && it.trouble() == Trouble::Unknown;
+    matches!(cause, Cause::NotImplemented { .. }) || Reply::of(cause).is_some_and(says_so)
+}
+
+/// True if the condition does not hold. Some stores answer with the same status for an object that they have locked.
 fn is_refusal(cause: &Cause) -> bool {
-    matches!(
+    let is_locked = Reply::of(cause).is_some_and(|it| it.trouble() == Trouble::Locked);
+    let is_conflict = matches!(
         cause,
         Cause::AlreadyExists { .. } | Cause::Precondition { .. } | Cause::NotModified { .. }
-    )
+    );
+    is_conflict && !is_locked
 }

@@ -1,10 +1,12 @@
-//! Converts errors of object stores: whether a retry may help, and what the user can do.
+//! Converts errors of object stores: their cause, whether a retry may help, and what the user can do.
 
 use std::error::Error as _;
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use object_store::Error as Cause;
 use object_store::client::HttpError;
 
+use super::reply::{Reply, Trouble};
 use super::service::Service;
 use crate::error::{Error, Kind, Result};
 
@@ -14,94 +16,160 @@ const WRONG_CERTIFICATE: &str = "invalid peer certificate";
 /// The addresses at which a machine, a container or a pod in a cloud gets its credentials.
 const CREDENTIAL_SERVICES: [&str; 3] = ["//169.254.", "//[fd00:ec2::", "metadata.google.internal"];
 
-/// The error codes for a missing bucket: of S3 and Google, and of Azure.
-const NO_BUCKET: [&str; 2] = ["NoSuchBucket", "ContainerNotFound"];
+/// What a request does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Read,
+    List,
+    Write,
+    Remove,
+}
+
+impl Action {
+    pub fn verb(self) -> &'static str {
+        match self {
+            Action::Read => "read",
+            Action::List => "list",
+            Action::Write => "write",
+            Action::Remove => "remove",
+        }
+    }
+}
 
 /// Converts the error. `doing` is the failed operation.
-pub(super) fn of(cause: Cause, doing: &str, service: Service) -> Error {
-    let why = reason(&cause);
-    let error = |kind| Error::new(kind, format!("{doing}: {why}"));
-    let error = match &cause {
-        Cause::NotFound { .. } => error(Kind::NotFound),
-        Cause::PermissionDenied { .. } | Cause::Unauthenticated { .. } => error(Kind::Unauthorised)
-            .with_hint(format!(
-                "check the credentials in the environment, such as {}",
-                service.credentials()
-            )),
-        _ if is_about_credentials(&cause) => Error::new(
+pub(super) fn of(cause: Cause, doing: &str, action: Action, service: Service) -> Error {
+    let Some(reply) = Reply::of(&cause) else {
+        return unanswered(cause, doing);
+    };
+    // If the machine's service for credentials fails or does not respond, that may be temporary.
+    let text = cause.to_string();
+    if reply.status < 500 && CREDENTIAL_SERVICES.iter().any(|it| text.contains(it)) {
+        let message = format!("{doing}: there are no credentials for the object store");
+        return Error::new(Kind::Unauthorised, message)
+            .with_hint(format!("set {}", service.credentials()));
+    }
+    refused(&reply, doing, action, service).with_cause(reply)
+}
+
+fn refused(reply: &Reply, doing: &str, action: Action, service: Service) -> Error {
+    let code = match reply.code.as_str() {
+        "" => String::new(),
+        code => format!(" ({code})"),
+    };
+    let error = |kind, why: &str| Error::new(kind, format!("{doing}: {why}{code}"));
+    let answered = format!("the store answered with status {}", reply.status);
+    let refusal = match action {
+        Action::Read | Action::List => Kind::SourceRefused,
+        Action::Write | Action::Remove => Kind::TargetRefused,
+    };
+    let credentials = service.credentials();
+    let trouble = match reply.trouble() {
+        Trouble::WrongCredentials if service == Service::S3 && has_session_ended() => {
+            Trouble::ExpiredToken
+        }
+        trouble => trouble,
+    };
+    match trouble {
+        Trouble::NoBucket => error(Kind::NotFound, "the bucket does not exist")
+            .with_hint("check the name of the bucket and the endpoint, or create the bucket"),
+        // New credentials are all that a resume needs.
+        Trouble::ExpiredToken => error(Kind::Exhausted, "the credentials have expired")
+            .with_hint(format!("renew the credentials, such as {}", service.token())),
+        Trouble::WrongClock => error(
             Kind::Unauthorised,
-            format!("{doing}: there are no credentials for the object store"),
+            "the clocks of this machine and of the store differ too much",
         )
-        .with_hint(format!("set {}", service.credentials())),
-        _ if why.contains(WRONG_CERTIFICATE) => error(Kind::Failed)
+        .with_hint("correct the clock, for example with NTP, then run the command again"),
+        Trouble::WrongRegion => error(Kind::Usage, "the bucket is in another region").with_hint(
+            match reply.region.as_str() {
+                "" => "set AWS_REGION to the region of the bucket".to_owned(),
+                region => format!("set AWS_REGION={region}"),
+            },
+        ),
+        Trouble::WrongCredentials => error(Kind::Unauthorised, "the credentials are not accepted")
+            .with_hint(format!(
+                "check the credentials in the environment, such as {credentials}; temporary ones may have expired"
+            )),
+        Trouble::Denied => error(Kind::Unauthorised, "the credentials do not allow it")
+            .with_hint(permission_hint(action, service)),
+        Trouble::Locked => error(Kind::TargetRefused, "the store has locked the object").with_hint(
+            "wait until the lock ends; with --append-only, a backup neither replaces nor deletes objects",
+        ),
+        Trouble::ColdStorage => error(Kind::SourceRefused, "the object is in cold storage")
+            .with_hint(format!(
+                "{} for every object of the archive, wait until they can be read, then run the command again",
+                service.thaw()
+            )),
+        Trouble::Encryption => error(refusal, "the settings for server-side encryption do not fit")
+            .with_hint(service.encryption()),
+        Trouble::Full => error(Kind::Exhausted, "the bucket or the store is full")
+            .with_hint("free space in the store, or raise its quota"),
+        Trouble::Transient => Error::transient(format!("{doing}: {answered}{code}")),
+        Trouble::Directory | Trouble::Unknown if reply.status == 404 => {
+            Error::new(Kind::NotFound, format!("{doing}: not found"))
+        }
+        Trouble::Directory | Trouble::Unknown => error(Kind::Failed, &answered),
+    }
+}
+
+/// MinIO forgets temporary credentials that have expired, and calls them unknown. Its session tokens are JSON web tokens.
+fn has_session_ended() -> bool {
+    let end = || {
+        let token = std::env::var(Service::S3.token()).ok()?;
+        let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?);
+        let claims: serde_json::Value = serde_json::from_slice(&claims.ok()?).ok()?;
+        claims["exp"].as_i64()
+    };
+    end().is_some_and(|end| end <= jiff::Timestamp::now().as_second())
+}
+
+/// A store does not say which rule of a policy refuses a request.
+fn permission_hint(action: Action, service: Service) -> String {
+    let key = format!("check the permissions of {}", service.credentials());
+    match (action, service) {
+        (Action::Read | Action::List, _) => key,
+        (Action::Remove, _) => {
+            "use credentials that may delete; with --append-only, a backup deletes nothing".into()
+        }
+        (Action::Write, Service::S3) => format!(
+            "{key}; if the bucket demands encryption, set AWS_SERVER_SIDE_ENCRYPTION to AES256 or aws:kms; \
+             if it forbids replacing objects, back up with --append-only"
+        ),
+        (Action::Write, _) => {
+            format!("{key}; if they may not replace objects, back up with --append-only")
+        }
+    }
+}
+
+fn unanswered(cause: Cause, doing: &str) -> Error {
+    let why = innermost(&cause);
+    let message = format!("{doing}: {why}");
+    let error = match &cause {
+        Cause::NotFound { .. } => Error::new(Kind::NotFound, format!("{doing}: not found")),
+        _ if why.contains(WRONG_CERTIFICATE) => Error::new(Kind::Failed, message)
             .with_hint("set AWS_CA_BUNDLE to a file with the certificate of the store's authority"),
-        _ if is_transient(&cause) => Error::transient(format!("{doing}: {why}")),
-        _ => error(Kind::Failed),
+        _ if is_of_the_network(&cause) => Error::transient(message),
+        _ => Error::new(Kind::Failed, message),
     };
     error.with_cause(cause)
 }
 
-/// True if the environment has no credentials, and the machine has none either. If its service for credentials does not
-/// respond, that may be temporary.
-fn is_about_credentials(cause: &Cause) -> bool {
-    let text = cause.to_string();
-    status(cause).is_some_and(|status| status < 500)
-        && CREDENTIAL_SERVICES
-            .iter()
-            .any(|address| text.contains(address))
-}
-
-/// The HTTP status of the reply, if there was one. The crate provides it only in the text of its error.
-pub(super) fn status(cause: &Cause) -> Option<u16> {
-    let text = cause.to_string();
-    let (_, rest) = text.split_once("status code: ")?;
-    rest.get(..3)?.parse().ok()
-}
-
-pub(super) fn is_transient(cause: &Cause) -> bool {
-    match status(cause) {
-        // Not implemented.
-        Some(501) => false,
-        Some(408 | 429 | 500..) => true,
-        // S3 returns this if the body of a request does not arrive in time.
-        Some(400) => cause.to_string().contains("RequestTimeout"),
-        Some(_) => false,
-        None => is_of_the_network(cause),
-    }
-}
-
 /// True if no complete reply arrived.
 fn is_of_the_network(cause: &Cause) -> bool {
-    let mut next = cause.source();
-    while let Some(error) = next {
-        if error.is::<HttpError>() || error.is::<std::io::Error>() {
-            return true;
-        }
-        next = error.source();
-    }
-    false
+    let mut chain = std::iter::successors(cause.source(), |error| (*error).source());
+    chain.any(|error| error.is::<HttpError>() || error.is::<std::io::Error>())
 }
 
 /// A short reason. The full chain is available as the cause.
-fn reason(cause: &Cause) -> String {
-    let text = cause.to_string();
-    let has_code = |code| text.contains(&format!("<Code>{code}</Code>"));
-    match cause {
-        _ if NO_BUCKET.into_iter().any(has_code) => "the bucket does not exist".to_owned(),
-        Cause::NotFound { .. } => "not found".to_owned(),
-        Cause::PermissionDenied { .. } => "the credentials do not allow it".to_owned(),
-        Cause::Unauthenticated { .. } => "the credentials are not accepted".to_owned(),
-        _ => match status(cause) {
-            Some(status) => format!("the store answered with status {status}"),
-            None => {
-                let mut last: &dyn std::error::Error = cause;
-                while let Some(next) = last.source() {
-                    last = next;
-                }
-                last.to_string()
-            }
-        },
-    }
+pub(super) fn innermost(cause: &Cause) -> String {
+    let chain = std::iter::successors(cause.source(), |error| (*error).source());
+    chain.last().unwrap_or(cause).to_string()
+}
+
+/// True if the store refused to change an object because it has locked it.
+pub(crate) fn is_locked(error: &Error) -> bool {
+    let reply = error.source().and_then(|it| it.downcast_ref::<Reply>());
+    reply.is_some_and(|reply| reply.trouble() == Trouble::Locked)
 }
 
 /// Converts the error "not found" to `None`.

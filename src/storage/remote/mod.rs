@@ -4,12 +4,16 @@
 //! folders; a folder is the part of a key before a `/`.
 
 pub(super) mod address;
+mod client;
 mod conditions;
-mod meaning;
+pub(super) mod meaning;
 mod profile;
+mod removal;
+mod reply;
 mod requests;
 pub(super) mod service;
 mod settings;
+mod transport;
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -17,13 +21,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use futures_util::StreamExt as _;
+use jiff::Timestamp;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutPayload};
+use object_store::{GetOptions, GetResult, ObjectStore, ObjectStoreExt as _, PutPayload};
 
 use self::address::Address;
-use self::meaning::found;
+use self::client::Client;
+use self::meaning::{Action, found};
+use self::reply::Reply;
 use self::requests::Requests;
+use self::transport::Lock;
 use super::{AppendFile, Handle, Storage, Swapped, Written, too_long};
 use crate::error::{Error, Kind, Result};
 use crate::retry::Policy;
@@ -41,8 +49,7 @@ const PROBE: &str = ".elysiactl-probe";
 /// A prefix of a bucket, used as a destination. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Remote {
-    store: Arc<dyn ObjectStore>,
-    address: Address,
+    client: Arc<Client>,
     requests: Requests,
     /// Hashes of the keys that this process has put and not removed.
     written: Arc<Mutex<HashSet<u64>>>,
@@ -53,8 +60,7 @@ pub(super) struct Remote {
 impl Remote {
     pub fn open(address: &Address, policy: &Policy) -> Result<Self> {
         Ok(Remote {
-            store: address.connect()?,
-            address: address.clone(),
+            client: Arc::new(Client::new(address)?),
             requests: Requests::new(policy.clone())?,
             written: Arc::default(),
             has_conditions: Arc::default(),
@@ -62,17 +68,17 @@ impl Remote {
     }
 
     fn location(&self, key: &str) -> Result<Path> {
-        let whole = format!("{}/{key}", self.address.prefix);
+        let whole = format!("{}/{key}", self.client.address.prefix);
         Path::parse(whole.trim_matches('/')).map_err(|cause| {
             let message = format!("`{key}` cannot be the name of an object");
             Error::new(Kind::Usage, message).with_cause(cause)
         })
     }
 
-    /// Sends a request about the object `key`. `doing` is a verb for the error message.
+    /// Sends a request about the object `key`.
     fn ask<T, F>(
         &self,
-        doing: &str,
+        action: Action,
         key: &str,
         request: impl Fn(Arc<dyn ObjectStore>, Path) -> F + Send + Sync + 'static,
     ) -> Result<T>
@@ -80,16 +86,15 @@ impl Remote {
         T: Send + 'static,
         F: Future<Output = object_store::Result<T>> + Send + 'static,
     {
-        let (store, location) = (self.store.clone(), self.location(key)?);
-        let (service, path) = (self.address.service, self.path(key));
-        let doing = format!("{doing} `{}`", path.display());
+        let (client, location) = (self.client.clone(), self.location(key)?);
+        let doing = format!("cannot {} `{}`", action.verb(), self.path(key).display());
+        let shared = Arc::new((client, location, doing, request));
         self.requests.run("use the object store", move || {
-            let outcome = request(store.clone(), location.clone());
-            let failed = format!("cannot {doing}");
+            let shared = shared.clone();
             async move {
-                outcome
-                    .await
-                    .map_err(|cause| meaning::of(cause, &failed, service))
+                let (client, location, doing, request) = &*shared;
+                let request = |store| request(store, location.clone());
+                client.send(action, doing, request).await
             }
         })
     }
@@ -107,7 +112,7 @@ impl Remote {
     {
         let is_ours = self.written.lock().contains(&hash(key));
         let looks = Arc::new(AtomicU32::new(if is_ours { LOOKS } else { 0 }));
-        self.ask("read", key, move |store, location| {
+        self.ask(Action::Read, key, move |store, location| {
             let (outcome, looks) = (request(store, location), looks.clone());
             let take_one = |left: u32| left.checked_sub(1);
             async move {
@@ -127,7 +132,7 @@ impl Remote {
 
     fn size(&self, key: &str) -> Result<u64> {
         self.look(key, |store, location| async move {
-            store.head(&location).await.map(|about| about.size)
+            head(&*store, &location).await.map(|about| about.meta.size)
         })
     }
 
@@ -142,10 +147,21 @@ impl Remote {
         if let Some(known) = *self.has_conditions.lock() {
             return Ok(known);
         }
-        let are_honoured = self.ask("write", PROBE, conditions::are_honoured)?;
+        let are_honoured = self.ask(Action::Write, PROBE, conditions::are_honoured)?;
         self.remove(PROBE)?;
         *self.has_conditions.lock() = Some(are_honoured);
         Ok(are_honoured)
+    }
+}
+
+/// Asks about an object. A refusal of HEAD has no body, so a GET finds out the reason.
+async fn head(store: &dyn ObjectStore, location: &Path) -> object_store::Result<GetResult> {
+    let options = GetOptions::new().with_head(true);
+    match store.get_opts(location, options).await {
+        Err(cause) if Reply::of(&cause).is_some_and(|it| matches!(it.status, 400 | 403)) => {
+            Err(store.get(location).await.err().unwrap_or(cause))
+        }
+        outcome => outcome,
     }
 }
 
@@ -173,7 +189,7 @@ impl Storage for Remote {
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         let payload = PutPayload::from(Bytes::copy_from_slice(bytes));
-        self.ask("write", key, move |store, location| {
+        self.ask(Action::Write, key, move |store, location| {
             let payload = payload.clone();
             async move { store.put(&location, payload).await.map(drop) }
         })?;
@@ -186,7 +202,7 @@ impl Storage for Remote {
             return Ok(Swapped::Unsupported);
         }
         let (from, to) = (from.map(Bytes::copy_from_slice), Bytes::copy_from_slice(to));
-        let swapped = self.ask("write", key, move |store, location| {
+        let swapped = self.ask(Action::Write, key, move |store, location| {
             conditions::swap(store, location, from.clone(), to.clone())
         })?;
         if swapped == Swapped::Yes {
@@ -235,7 +251,7 @@ impl Storage for Remote {
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
-        self.ask("list", key, |store, location| async move {
+        self.ask(Action::List, key, |store, location| async move {
             let mut objects = store.list(Some(&location));
             objects
                 .next()
@@ -246,10 +262,11 @@ impl Storage for Remote {
     }
 
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
-        self.ask("list", folder, |store, location| async move {
+        self.ask(Action::List, folder, |store, location| async move {
             let listed = store.list_with_delimiter(Some(&location)).await?;
             let name = |path: &Path| path.filename().unwrap_or_default().to_owned();
-            let objects = listed.objects.iter();
+            // Some tools mark a folder with an empty object whose key ends in a slash.
+            let objects = listed.objects.iter().filter(|it| it.location != location);
             let objects = objects.map(|object| (name(&object.location), object.size));
             let folders = listed.common_prefixes.iter().map(|path| (name(path), 0));
             let mut found: Vec<(String, u64)> = objects.chain(folders).collect();
@@ -276,15 +293,18 @@ impl Storage for Remote {
 
     fn remove(&self, key: &str) -> Result<()> {
         self.written.lock().remove(&hash(key));
-        self.ask("remove", key, |store, location| async move {
-            let within = store.list(Some(&location));
-            let within = within.map_ok(|object| object.location).boxed();
-            store.delete_stream(within).try_collect::<Vec<_>>().await?;
-            match store.delete(&location).await {
-                Err(object_store::Error::NotFound { .. }) => Ok(()),
-                outcome => outcome,
-            }
+        let service = self.client.address.service;
+        self.ask(Action::Remove, key, move |store, location| {
+            removal::remove(store, location, service)
         })
+    }
+
+    fn locked_until(&self, key: &str) -> Result<Option<Timestamp>> {
+        let lock = self.look(key, |store, location| async move {
+            let about = head(&*store, &location).await?;
+            Ok(about.extensions.get::<Lock>().map(|lock| lock.0))
+        });
+        Ok(found(lock)?.flatten())
     }
 
     fn remove_empty(&self, _: &str) -> Result<()> {
@@ -299,7 +319,7 @@ impl Storage for Remote {
         Ok((!self.has_conditions()?).then(|| {
             format!(
                 "`{}` ignores conditions on writes; a backup waits 5 seconds for others that start at the same time",
-                self.address
+                self.client.address
             )
         }))
     }
@@ -314,8 +334,8 @@ impl Storage for Remote {
 
     fn path(&self, key: &str) -> PathBuf {
         match key {
-            "" => PathBuf::from(self.address.to_string()),
-            key => PathBuf::from(format!("{}/{key}", self.address)),
+            "" => PathBuf::from(self.client.address.to_string()),
+            key => PathBuf::from(format!("{}/{key}", self.client.address)),
         }
     }
 }

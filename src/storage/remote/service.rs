@@ -36,4 +36,35 @@ impl Service {
             Service::Azure => "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
         }
     }
+
+    /// The environment variable with a temporary token.
+    pub fn token(self) -> &'static str {
+        match self {
+            Service::S3 => "AWS_SESSION_TOKEN",
+            Service::Google => "GOOGLE_BEARER_TOKEN",
+            Service::Azure => "AZURE_STORAGE_SAS_TOKEN",
+        }
+    }
+
+    /// How an object is brought back from cold storage.
+    pub fn thaw(self) -> &'static str {
+        match self {
+            Service::S3 => "run `aws s3api restore-object`",
+            Service::Google => "change the storage class",
+            Service::Azure => "run `az storage blob set-tier`",
+        }
+    }
+
+    /// What to do about an error of server-side encryption.
+    pub fn encryption(self) -> &'static str {
+        match self {
+            Service::S3 => {
+                "set AWS_SERVER_SIDE_ENCRYPTION to AES256, to aws:kms with an AWS_SSE_KMS_KEY_ID that the credentials may use, \
+                 or to sse-c with AWS_SSE_CUSTOMER_KEY_BASE64, as the bucket and its objects need"
+            }
+            Service::Google | Service::Azure => {
+                "check the default encryption key of the bucket, and that the store may use it"
+            }
+        }
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! No error shows a value, because it may be a secret.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::error::{Error, Kind, Result};
 use crate::storage::read_small_text;
@@ -66,6 +66,31 @@ pub(super) fn check(setting: &str, value: &str) -> Result<()> {
     };
     Err(Error::new(Kind::Usage, why)
         .with_hint("correct the setting of the object store, or remove it"))
+}
+
+/// Refuses a file with federated or impersonated credentials of Google, which the client cannot use.
+pub(super) fn check_google_credentials() -> Result<()> {
+    let variable = |name| std::env::var_os(name).map(PathBuf::from);
+    let of_gcloud = ".config/gcloud/application_default_credentials.json";
+    let path = variable("GOOGLE_SERVICE_ACCOUNT")
+        .or_else(|| variable("GOOGLE_APPLICATION_CREDENTIALS"))
+        .or_else(|| Some(variable("HOME")?.join(of_gcloud)))
+        .unwrap_or_default();
+    // The client reports a file that cannot be read.
+    let text = read_small_text(&path).unwrap_or_default();
+    let file: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+    let sort = match file["type"].as_str() {
+        Some("external_account" | "external_account_authorized_user") => {
+            "federated credentials (`external_account`)"
+        }
+        Some("impersonated_service_account") => "impersonated credentials",
+        _ => return Ok(()),
+    };
+    let message = format!("`{}` holds {sort}, which are not supported", path.display());
+    Err(Error::new(Kind::Usage, message).with_hint(
+        "set GOOGLE_BEARER_TOKEN to the output of `gcloud auth application-default print-access-token`, \
+         or use the key of a service account",
+    ))
 }
 
 fn is_url(text: &str) -> bool {

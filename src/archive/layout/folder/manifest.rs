@@ -4,7 +4,7 @@
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::parts::listed;
+use super::parts::{can_be_part, listed};
 use crate::archive::header::{Header, mark};
 use crate::archive::layout::{Location, Sealed};
 use crate::archive::trailer::{self, Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
@@ -66,7 +66,10 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
         Kind::NotFound => damaged("the folder has no `manifest.json`: it is unfinished".to_owned()),
         _ => error,
     })?;
-    let schema = read_all(at, "schema.json").map_err(|error| error.with_kind(Kind::Difference))?;
+    let schema = read_all(at, "schema.json").map_err(|error| match error.kind() {
+        Kind::NotFound => error.with_kind(Kind::Difference),
+        _ => error,
+    })?;
     let text = String::from_utf8(manifest).map_err(|_| broken_seal())?;
     let (body, seal) = split_manifest(&text).ok_or_else(broken_seal)?;
     let trailer = Trailer::parse(&format!("{body}}}"))?;
@@ -102,8 +105,9 @@ fn check_listing(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
             None => return Err(damaged(format!("`{path}` is missing"))),
         }
     }
-    match found.keys().next() {
-        Some(path) => Err(damaged(format!("`{path}` is not in the manifest"))),
+    match found.keys().find(|path| can_be_part(path)) {
+        Some(path) => Err(damaged(format!("`{path}` is not in the manifest"))
+            .with_hint("move that file out of the archive")),
         None => Ok(()),
     }
 }

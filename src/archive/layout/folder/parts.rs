@@ -100,6 +100,14 @@ pub(super) fn listed(at: &Location, folder: &str) -> Result<BTreeMap<String, u64
     Ok(files.into_iter().map(path).collect())
 }
 
+/// False for what file managers and copy tools leave in a folder, such as `.DS_Store` and `Thumbs.db`.
+pub(super) fn can_be_part(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    let mut extensions = name.split('.').skip(1);
+    let is_data = extensions.any(|extension| matches!(extension, "jsonl" | "parquet"));
+    name.starts_with("part-") || is_data && !name.starts_with('.')
+}
+
 /// Removes all files except those of `frames`.
 pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
     for path in listed(at, folder)?.into_keys() {

@@ -107,6 +107,14 @@ impl LeaseRequest<'_> {
             return Ok(Verdict::Free);
         }
         let silence = SignedDuration::try_from(self.session.silence).unwrap_or(SignedDuration::MAX);
+        // A bucket that is undeleted brings back the leases of finished backups.
+        if let Some(archive) = &note.archive
+            && now().duration_since(note.heartbeat) > silence
+            && Staging::of(&**self.storage, archive).was_finished()?
+        {
+            self.storage.remove(key)?;
+            return Ok(Verdict::Free);
+        }
         Ok(match own {
             _ if !note.is_at_work => Verdict::Free,
             // It appeared after the first check, so its run has just started.

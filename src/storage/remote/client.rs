@@ -1,0 +1,69 @@
+//! The client of a bucket. It does without what a store with the API of S3 turns out to lack.
+
+use std::sync::Arc;
+
+use object_store::{Error as Cause, ObjectStore};
+
+use super::address::{Address, Features};
+use super::meaning::{self, Action};
+use super::reply::{Reply, Trouble};
+use super::service::Service;
+use crate::error::Result;
+use crate::sync::Mutex;
+
+pub(super) struct Client {
+    pub address: Address,
+    current: Mutex<(Arc<dyn ObjectStore>, Features)>,
+}
+
+impl Client {
+    /// Sends no request.
+    pub fn new(address: &Address) -> Result<Self> {
+        let features = Features {
+            bulk_delete: true,
+            checksums: true,
+        };
+        Ok(Client {
+            current: Mutex::new((address.connect(features)?, features)),
+            address: address.clone(),
+        })
+    }
+
+    /// Sends a request, and again at once if the store lacks a feature that it used. `doing` begins the message of an error.
+    pub async fn send<T, F>(
+        &self,
+        action: Action,
+        doing: &str,
+        request: impl Fn(Arc<dyn ObjectStore>) -> F,
+    ) -> Result<T>
+    where
+        F: Future<Output = object_store::Result<T>>,
+    {
+        loop {
+            let (store, features) = self.current.lock().clone();
+            let cause = match request(store).await {
+                Ok(value) => return Ok(value),
+                Err(cause) => cause,
+            };
+            let service = self.address.service;
+            let fewer = without_refused(features, action, &cause);
+            if service != Service::S3 || fewer == features {
+                return Err(meaning::of(cause, doing, action, service));
+            }
+            *self.current.lock() = (self.address.connect(fewer)?, fewer);
+        }
+    }
+}
+
+fn without_refused(mut features: Features, action: Action, cause: &Cause) -> Features {
+    let Some(reply) = Reply::of(cause).filter(|it| it.trouble() == Trouble::Unknown) else {
+        return features;
+    };
+    match (action, reply.status) {
+        (Action::Remove, 200 | 400 | 405 | 501) => features.bulk_delete = false,
+        (Action::Write, 501) => features.checksums = false,
+        (Action::Write, 400) if reply.mentions("checksum") => features.checksums = false,
+        _ => {}
+    }
+    features
+}

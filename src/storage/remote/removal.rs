@@ -1,0 +1,43 @@
+//! Removes an object, or all objects of a folder.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use object_store::path::Path;
+use object_store::{Error as Cause, ObjectStore, ObjectStoreExt as _, Result};
+
+use super::reply::{Reply, Trouble};
+use super::service::Service;
+
+pub(super) async fn remove(
+    store: Arc<dyn ObjectStore>,
+    location: Path,
+    service: Service,
+) -> Result<()> {
+    let within = store.list(Some(&location));
+    let within = within.map_ok(|object| object.location).boxed();
+    let removed = store.delete_stream(within).map(gone);
+    removed.try_for_each(|()| ready(Ok(()))).await?;
+    // With a hierarchical namespace, directories remain, and only an empty one can be deleted.
+    let (mut paths, mut next) = (vec![location], 0);
+    while let Some(folder) = paths.get(next).filter(|_| service == Service::Azure) {
+        let below = store.list_with_delimiter(Some(folder)).await?;
+        paths.extend(below.common_prefixes);
+        next += 1;
+    }
+    for path in paths.iter().rev() {
+        gone(store.delete(path).await)?;
+    }
+    Ok(())
+}
+
+/// Another run may have been faster. A directory that stays holds nothing of what was to be removed.
+fn gone<T>(outcome: Result<T>) -> Result<()> {
+    let is_directory = |it: Reply| it.trouble() == Trouble::Directory;
+    match outcome {
+        Ok(_) | Err(Cause::NotFound { .. }) => Ok(()),
+        Err(cause) if Reply::of(&cause).is_some_and(is_directory) => Ok(()),
+        Err(cause) => Err(cause),
+    }
+}

@@ -1,0 +1,232 @@
+//! What an object store answered to a request that it refused, and which trouble that means.
+//!
+//! The client provides status and body only in the text of its errors, so this module reads that text; nothing else does.
+//! Only the code and the first line of the message are ever shown, because a body may repeat the session token.
+
+use std::error::Error as _;
+use std::fmt;
+
+use object_store::Error as Cause;
+
+/// The longest text of a store that is shown, in characters.
+const LONGEST: usize = 240;
+
+/// The refusal of a store.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reply {
+    /// 200 for an error about one key within the reply to a bulk delete.
+    pub status: u16,
+    /// Such as `AccessDenied`; empty if the reply has none.
+    pub code: String,
+    pub message: String,
+    /// Further explanations of Azure and Google; never shown.
+    pub details: String,
+    /// The region of the bucket, if the store names it.
+    pub region: String,
+}
+
+/// Why a store refuses a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trouble {
+    NoBucket,
+    ExpiredToken,
+    WrongClock,
+    WrongRegion,
+    WrongCredentials,
+    /// The credentials are known, and do not allow the request.
+    Denied,
+    /// Object Lock, a retention policy or a legal hold.
+    Locked,
+    /// The object is in a storage class that cannot be read at once, such as Glacier.
+    ColdStorage,
+    Encryption,
+    Full,
+    /// Azure with a hierarchical namespace keeps a directory.
+    Directory,
+    Transient,
+    Unknown,
+}
+
+/// The codes of S3, MinIO, R2, Google and Azure whose meaning does not depend on the message.
+const CODES: [(Trouble, &str); 11] = [
+    (Trouble::NoBucket, "NoSuchBucket ContainerNotFound"),
+    (
+        Trouble::ExpiredToken,
+        "ExpiredToken ExpiredTokenException TokenRefreshRequired",
+    ),
+    (Trouble::WrongClock, "RequestTimeTooSkewed"),
+    (
+        Trouble::WrongRegion,
+        "PermanentRedirect IllegalLocationConstraintException InvalidRegion InvalidRegionName",
+    ),
+    (
+        Trouble::WrongCredentials,
+        "InvalidAccessKeyId SignatureDoesNotMatch InvalidToken InvalidTokenId InvalidSecurity",
+    ),
+    (
+        Trouble::Locked,
+        "ObjectLocked ObjectLockedByBucketPolicy RetentionPolicyNotMet ObjectUnderActiveHold \
+         BlobImmutableDueToPolicy BlobImmutableDueToLegalHold",
+    ),
+    (
+        Trouble::ColdStorage,
+        "InvalidObjectState BlobArchived BlobBeingRehydrated",
+    ),
+    (
+        Trouble::Encryption,
+        "ServerSideEncryptionConfigurationNotFoundError InvalidEncryptionAlgorithmError",
+    ),
+    (
+        Trouble::Full,
+        "QuotaExceeded XMinioAdminBucketQuotaExceeded XMinioStorageFull",
+    ),
+    (
+        Trouble::Directory,
+        "DirectoryIsNotEmpty OperationNotSupportedOnDirectory",
+    ),
+    (
+        Trouble::Transient,
+        "InternalError SlowDown ServiceUnavailable RequestTimeout OperationAborted IncompleteBody KMS.ThrottlingException \
+         BadDigest Md5Mismatch XAmzContentSHA256Mismatch XAmzContentChecksumMismatch",
+    ),
+];
+
+/// Stores report these troubles under general codes, such as `AccessDenied` and `InvalidRequest`.
+const PHRASES: [(Trouble, &[&str]); 6] = [
+    (
+        Trouble::Locked,
+        &[
+            "protected by object lock",
+            "worm protected",
+            "is immutable",
+            "retention policy",
+            "legal hold",
+        ],
+    ),
+    (
+        Trouble::ExpiredToken,
+        &[
+            "token is expired",
+            "token has expired",
+            "signed expiry time",
+        ],
+    ),
+    (Trouble::WrongClock, &["date header too"]),
+    (Trouble::WrongRegion, &["region is wrong", "the region '"]),
+    (
+        Trouble::Encryption,
+        &[
+            "server side encryption",
+            "server-side encryption",
+            "server-side-encryption",
+            "encryption key",
+            "kms:",
+            "kms key",
+            "sse-c",
+        ],
+    ),
+    (
+        Trouble::Directory,
+        &["non-empty directory", "on a directory"],
+    ),
+];
+
+impl Reply {
+    /// `None` if the store did not answer.
+    pub fn of(cause: &Cause) -> Option<Reply> {
+        let mut chain = std::iter::successors(cause.source(), |error| (*error).source());
+        let typed = chain.find_map(|error| error.downcast_ref::<Reply>());
+        typed.cloned().or_else(|| Reply::parse(&cause.to_string()))
+    }
+
+    fn parse(text: &str) -> Option<Reply> {
+        if let Some((_, rest)) = text.split_once("status code: ") {
+            return Some(Reply::with_body(rest.get(..3)?.parse().ok()?, rest));
+        }
+        if let Some((_, body)) = text.split_once("returned error response: ") {
+            return Some(Reply::with_body(200, body));
+        }
+        // One key of a bulk delete. Azure has a status where S3 has a code.
+        let (_, rest) = text.split_once(" request failed for key ")?;
+        let (words, code) = rest.strip_suffix(')')?.rsplit_once(" (code: ")?;
+        let status = code.parse().ok();
+        Some(Reply {
+            status: status.unwrap_or(200),
+            code: status.map_or_else(|| line(code), |_| String::new()),
+            message: line(words.split_once(": ")?.1),
+            ..Reply::default()
+        })
+    }
+
+    fn with_body(status: u16, body: &str) -> Reply {
+        let element = |name: &str| {
+            let (_, rest) = body.split_once(&format!("<{name}>"))?;
+            Some(line(rest.split_once('<')?.0))
+        };
+        let details = element("AuthenticationErrorDetail").or_else(|| element("Details"));
+        Reply {
+            status,
+            code: element("Code").unwrap_or_default(),
+            message: element("Message").unwrap_or_default(),
+            details: details.unwrap_or_default(),
+            region: element("Region").unwrap_or_default(),
+        }
+    }
+
+    pub fn trouble(&self) -> Trouble {
+        let has_code = |codes: &str| codes.split_whitespace().any(|code| code == self.code);
+        if let Some((trouble, _)) = CODES.iter().find(|(_, codes)| has_code(codes)) {
+            return *trouble;
+        }
+        if matches!(self.status, 408 | 429 | 500 | 502..) {
+            return Trouble::Transient;
+        }
+        let is_said = |phrases: &[&str]| phrases.iter().any(|phrase| self.mentions(phrase));
+        if let Some((trouble, _)) = PHRASES.iter().find(|(_, phrases)| is_said(phrases)) {
+            return *trouble;
+        }
+        match (self.status, self.code.as_str()) {
+            (_, code) if code.to_lowercase().starts_with("kms") => Trouble::Encryption,
+            (301, _) => Trouble::WrongRegion,
+            (401, _) | (_, "AuthenticationFailed") => Trouble::WrongCredentials,
+            (403, _) | (_, "AccessDenied") => Trouble::Denied,
+            _ => Trouble::Unknown,
+        }
+    }
+
+    /// True if the store's words contain `phrase`, which is in lower case.
+    pub fn mentions(&self, phrase: &str) -> bool {
+        let texts = [&self.message, &self.details];
+        texts.iter().any(|it| it.to_lowercase().contains(phrase))
+    }
+}
+
+/// The start of the first line of a text in XML.
+fn line(text: &str) -> String {
+    let first = text.trim().chars().take_while(|it| !it.is_control());
+    let entities = [
+        ("&#39;", "'"),
+        ("&apos;", "'"),
+        ("&#34;", "\""),
+        ("&quot;", "\""),
+        ("&amp;", "&"),
+    ];
+    let first: String = first.take(LONGEST).collect();
+    let unescape = |text: String, (entity, letter): &(&str, &str)| text.replace(entity, letter);
+    entities.iter().fold(first, unescape)
+}
+
+impl fmt::Display for Reply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the store answered with status {}", self.status)?;
+        if !self.code.is_empty() {
+            write!(f, " and code {}", self.code)?;
+        }
+        if !self.message.is_empty() {
+            write!(f, ": {}", self.message)?;
+        }
+        Ok(())
+    }
+}
+
+impl std::error::Error for Reply {}

@@ -1,0 +1,190 @@
+//! What happens to each HTTP request below the client of an object store, which has no settings for it.
+//!
+//! An upload gets time according to its size, and a checksum where the client sends none. The headers of a reply that name
+//! a region or a lock are passed on.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use futures_util::future::BoxFuture;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use http_body_util::BodyExt as _;
+use jiff::Timestamp;
+use md5::{Digest as _, Md5};
+use object_store::azure::{AzureAuthorizer, AzureCredentialProvider};
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+    ReqwestConnector,
+};
+use object_store::{ClientConfigKey, ClientOptions};
+
+use super::reply::Reply;
+
+/// An upload may be as slow as this, in bytes per second, before its first time-out.
+const SLOWEST: usize = 16 << 10;
+
+/// The time for an upload doubles after each time-out, at most this often.
+const MOST_DOUBLINGS: u32 = 6;
+
+/// The headers with the end of a retention period, and those of a legal hold.
+const RETENTIONS: [&str; 3] = [
+    "x-amz-object-lock-retain-until-date",
+    "x-goog-object-lock-retain-until-date",
+    "x-ms-immutability-policy-until-date",
+];
+const HOLDS: [&str; 2] = ["x-amz-object-lock-legal-hold", "x-ms-legal-hold"];
+
+/// Makes the HTTP clients of one store.
+#[derive(Clone, Debug)]
+pub(super) enum Connector {
+    /// Its client sends checksums itself.
+    S3,
+    Google,
+    /// With the credentials of the store, because a signature covers the checksum.
+    Azure(AzureCredentialProvider),
+}
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(Transport {
+            connector: self.clone(),
+            options: options.clone(),
+            usual: ReqwestConnector::default().connect(options)?,
+            for_uploads: OnceLock::new(),
+            doublings: AtomicU32::new(0),
+        }))
+    }
+}
+
+#[derive(Debug)]
+struct Transport {
+    connector: Connector,
+    options: ClientOptions,
+    usual: HttpClient,
+    /// Without the time-out for a reply, which would count the time of the upload.
+    for_uploads: OnceLock<HttpClient>,
+    doublings: AtomicU32,
+}
+
+impl HttpService for Transport {
+    fn call<'own, 'call>(
+        &'own self,
+        mut request: HttpRequest,
+    ) -> BoxFuture<'call, Result<HttpResponse, HttpError>>
+    where
+        'own: 'call,
+        Self: 'call,
+    {
+        Box::pin(async move {
+            if request.method() == Method::PUT {
+                self.add_checksum(&mut request).await?;
+            }
+            let mut response = match self.time_for(&request) {
+                Some(limit) => self.upload(request, limit).await?,
+                None => self.usual.execute(request).await?,
+            };
+            if response.status() == StatusCode::MOVED_PERMANENTLY {
+                let region = text(response.headers(), "x-amz-bucket-region");
+                return Err(failed(Reply {
+                    status: response.status().as_u16(),
+                    region: region.unwrap_or_default().to_owned(),
+                    ..Reply::default()
+                }));
+            }
+            if let Some(lock) = Lock::of(response.headers()) {
+                response.extensions_mut().insert(lock);
+            }
+            Ok(response)
+        })
+    }
+}
+
+impl Transport {
+    async fn add_checksum(&self, request: &mut HttpRequest) -> Result<(), HttpError> {
+        if matches!(self.connector, Connector::S3) {
+            return Ok(());
+        }
+        let body = request.body().clone().collect().await?.to_bytes();
+        let checksum = BASE64_STANDARD.encode(Md5::digest(&body));
+        let checksum = HeaderValue::try_from(checksum).map_err(failed)?;
+        request.headers_mut().insert("content-md5", checksum);
+
+        let signature = text(request.headers(), AUTHORIZATION.as_str());
+        let signer = signature.and_then(|it| it.strip_prefix("SharedKey ")?.split_once(':'));
+        let account = signer.map(|(account, _)| account.to_owned());
+        if let (Connector::Azure(credentials), Some(account)) = (&self.connector, account) {
+            let credential = credentials.get_credential().await.map_err(failed)?;
+            request.headers_mut().remove(AUTHORIZATION);
+            let authorizer = AzureAuthorizer::new(&credential, &account);
+            authorizer.try_authorize(request).map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    /// The time for sending a large body and for the reply; `None` for any other request.
+    ///
+    /// Progress cannot be watched, because the buffers of the system take a whole part at once. The system itself ends a
+    /// connection whose data are not acknowledged.
+    fn time_for(&self, request: &HttpRequest) -> Option<Duration> {
+        let seconds = (request.body().content_length() / SLOWEST) as u64;
+        let for_reply = self.options.get_config_value(&ClientConfigKey::ReadTimeout);
+        let for_reply = humantime::parse_duration(&for_reply.filter(|_| seconds > 0)?).ok()?;
+        let doublings = self.doublings.load(Ordering::Relaxed).min(MOST_DOUBLINGS);
+        Some(for_reply.saturating_add(Duration::from_secs(seconds << doublings)))
+    }
+
+    async fn upload(
+        &self,
+        request: HttpRequest,
+        limit: Duration,
+    ) -> Result<HttpResponse, HttpError> {
+        let client = match self.for_uploads.get() {
+            Some(client) => client,
+            None => {
+                let options = self.options.clone().with_read_timeout_disabled();
+                let client = ReqwestConnector::default().connect(&options);
+                let client = client.map_err(failed)?;
+                self.for_uploads.get_or_init(|| client)
+            }
+        };
+        let exchange = async {
+            let (head, body) = client.execute(request).await?.into_parts();
+            let body = body.bytes().await?;
+            Ok::<_, HttpError>(HttpResponse::from_parts(head, body.into()))
+        };
+        let outcome = tokio::time::timeout(limit, exchange).await;
+        outcome.unwrap_or_else(|_| {
+            self.doublings.fetch_add(1, Ordering::Relaxed);
+            let limit = humantime::format_duration(limit);
+            let why = format!("the upload timed out after {limit}");
+            Err(HttpError::new_boxed(HttpErrorKind::Timeout, why.into()))
+        })
+    }
+}
+
+fn failed(cause: impl std::error::Error + Send + Sync + 'static) -> HttpError {
+    HttpError::new(HttpErrorKind::Unknown, cause)
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
+/// The end of the lock on an object, among the extensions of a reply. A legal hold has the last possible time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Lock(pub Timestamp);
+
+impl Lock {
+    fn of(headers: &HeaderMap) -> Option<Lock> {
+        let mut holds = HOLDS.iter().filter_map(|name| text(headers, name));
+        if holds.any(|hold| matches!(hold, "ON" | "true")) {
+            return Some(Lock(Timestamp::MAX));
+        }
+        let until = RETENTIONS.iter().find_map(|name| text(headers, name))?;
+        let of_azure = || Some(jiff::fmt::rfc2822::parse(until).ok()?.timestamp());
+        until.parse().ok().or_else(of_azure).map(Lock)
+    }
+}

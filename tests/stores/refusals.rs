@@ -1,0 +1,247 @@
+//! Each refusal of a store gets its true cause, its exit code and its remedy; what a store merely lacks is done without.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::http::Method;
+
+use crate::desk::Desk;
+use crate::object_store::{DENIED, StoreFault};
+
+const BACKUP: &str = "col backup Article -o s3://backups/a --resume";
+
+macro_rules! refusal {
+    ($status:literal, $code:literal, $message:literal $(, $more:literal)?) => {
+        StoreFault::Answer(
+            $status,
+            concat!("<Error><Code>", $code, "</Code><Message>", $message, "</Message>", $($more,)? "</Error>"),
+        )
+    };
+}
+
+const EXPIRED: StoreFault = refusal!(
+    400,
+    "ExpiredToken",
+    "The provided token has expired.",
+    "<Token-0>s3cret</Token-0>"
+);
+
+fn is_part(path: &str) -> bool {
+    path.contains("/objects/part-")
+}
+
+#[test]
+fn a_refused_backup_names_cause_and_remedy() {
+    let desk = Desk::with(3);
+    for (fault, code, said) in [
+        (EXPIRED, 5, ["expired (ExpiredToken)", "AWS_SESSION_TOKEN"]),
+        (
+            refusal!(403, "RequestTimeTooSkewed", "Too large."),
+            12,
+            ["(RequestTimeTooSkewed)", "correct the clock"],
+        ),
+        (
+            refusal!(
+                400,
+                "AuthorizationHeaderMalformed",
+                "The region 'us-east-1' is wrong",
+                "<Region>eu-west-1</Region>"
+            ),
+            2,
+            ["another region", "AWS_REGION=eu-west-1"],
+        ),
+        (
+            StoreFault::Moved,
+            2,
+            ["another region", "AWS_REGION=eu-north-1"],
+        ),
+        (
+            refusal!(400, "InvalidRequest", "Server side encryption is required"),
+            7,
+            ["server-side encryption", "AWS_SERVER_SIDE_ENCRYPTION"],
+        ),
+        (DENIED, 12, ["(AccessDenied)", "demands encryption"]),
+        (
+            refusal!(400, "XMinioAdminBucketQuotaExceeded", "Quota"),
+            5,
+            ["is full", "quota"],
+        ),
+        (
+            refusal!(409, "ObjectLockedByBucketPolicy", "Locked"),
+            7,
+            ["has locked", "--append-only"],
+        ),
+    ] {
+        desk.store
+            .fail(move |method, _| (method == Method::PUT).then_some(fault));
+        let ended = desk.run(BACKUP).with(code);
+        let says = |words: &str| ended.stderr.contains(words);
+        assert!(said.into_iter().all(says), "{ended:#?}");
+        assert!(
+            !["<Code>", "s3cret", "another folder"].into_iter().any(says),
+            "{ended:#?}"
+        );
+    }
+}
+
+#[test]
+fn an_unknown_key_with_a_token_that_has_ended_has_expired() {
+    let mut desk = Desk::with(0);
+    let unknown = refusal!(403, "InvalidAccessKeyId", "Unknown");
+    desk.store.fail(move |_, _| Some(unknown));
+    // The claims are `{"exp":1}` and `{"exp":99999999999}`.
+    for (token, code) in [
+        ("a.eyJleHAiOjF9.b", 5),
+        ("a.eyJleHAiOjk5OTk5OTk5OTk5fQ.b", 12),
+    ] {
+        desk.variables = vec![("AWS_SESSION_TOKEN".to_owned(), token.to_owned())];
+        desk.run(BACKUP).with(code);
+    }
+}
+
+#[test]
+fn a_refused_delete_names_the_flag() {
+    let desk = Desk::with(3);
+    let within_200 = "<DeleteResult><Error><Key>a/.elysiactl-probe</Key><Code>AccessDenied</Code>\
+        <Message>Access Denied</Message></Error></DeleteResult>";
+    for fault in [DENIED, StoreFault::Answer(200, within_200)] {
+        desk.store
+            .fail(move |method, _| (method == Method::POST).then_some(fault));
+        let ended = desk.run(BACKUP).with(12);
+        assert!(ended.stderr.contains("--append-only"), "{ended:#?}");
+    }
+}
+
+#[test]
+fn a_backup_and_a_restore_resume_after_their_token_has_expired() {
+    let desk = Desk::with(130);
+    let expire = || {
+        let has_expired = AtomicBool::new(false);
+        desk.store.fail(move |_, path| {
+            has_expired.fetch_or(is_part(path), Ordering::SeqCst);
+            has_expired.load(Ordering::SeqCst).then_some(EXPIRED)
+        });
+    };
+    let restore = "col restore --from s3://backups/a --latest --name Copy --resume";
+    for words in [BACKUP, restore] {
+        expire();
+        let ended = desk.run(words).with(5);
+        assert!(ended.stderr.contains("have expired"), "{ended:#?}");
+        desk.store.heal();
+        desk.run(words).with(0);
+    }
+    desk.world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn an_archive_in_cold_storage_is_not_called_damaged() {
+    let desk = Desk::with(30);
+    let archive = desk.run(BACKUP).with(0).path();
+    let cold = refusal!(403, "InvalidObjectState", "Not valid for the storage class");
+    for file in ["/objects/part-", "/schema.json"] {
+        desk.store.fail(move |method, path| {
+            (method == Method::GET && path.contains(file)).then_some(cold)
+        });
+        for command in ["verify", "restore --name Copy"] {
+            let ended = desk.run(&format!("col {command} {}", archive.display()));
+            let ended = ended.with(6);
+            assert!(ended.stderr.contains("restore-object"), "{ended:#?}");
+        }
+    }
+    desk.run("col restore --from s3://backups/a --latest")
+        .with(6);
+    desk.store.heal();
+    let listed = desk.run("backups ls --json --from s3://backups/a").with(0);
+    assert_eq!(listed.json()[0]["status"], "complete");
+}
+
+#[test]
+fn an_error_within_the_reply_to_a_bulk_delete_is_retried() {
+    let desk = Desk::with(3);
+    let failed = "<DeleteResult><Error><Key>a/.elysiactl-probe</Key><Code>InternalError</Code>\
+        <Message>Try again</Message></Error></DeleteResult>";
+    let is_first = AtomicBool::new(true);
+    desk.store.fail(move |method, _| {
+        let fails = method == Method::POST && is_first.swap(false, Ordering::SeqCst);
+        fails.then_some(StoreFault::Answer(200, failed))
+    });
+    let ended = desk.run(BACKUP).with(0);
+    assert!(ended.stderr.contains("(InternalError)"), "{ended:#?}");
+    desk.assert_whole(ended.path().to_str().unwrap());
+}
+
+#[test]
+fn a_store_without_bulk_delete_and_checksums_works() {
+    let desk = Desk::with(3);
+    let is_first = AtomicBool::new(true);
+    desk.store.fail(move |method, _| {
+        let is_first_put = method == Method::PUT && is_first.swap(false, Ordering::SeqCst);
+        (method == Method::POST || is_first_put).then_some(refusal!(501, "NotImplemented", "No"))
+    });
+    let archive = desk.run(BACKUP).with(0).path();
+    let uploads = desk.store.uploads();
+    let has_checksum = |at: &usize| uploads[*at].contains_key("x-amz-checksum-sha256");
+    let with_checksum: Vec<usize> = (0..uploads.len()).filter(has_checksum).collect();
+    assert_eq!(with_checksum, [0]);
+    desk.store.heal();
+    desk.assert_whole(archive.to_str().unwrap());
+}
+
+#[test]
+fn every_upload_has_a_checksum_and_the_chosen_encryption() {
+    let mut desk = Desk::with(30);
+    for (name, value) in [
+        ("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms"),
+        ("AWS_SSE_KMS_KEY_ID", "nightly"),
+    ] {
+        desk.variables.push((name.to_owned(), value.to_owned()));
+    }
+    desk.run(&format!("{BACKUP} --verify")).with(0);
+    let uploads = desk.store.uploads();
+    assert!(uploads.len() > 5);
+    for headers in uploads {
+        assert!(headers.contains_key("x-amz-checksum-sha256"), "{headers:?}");
+        assert_eq!(headers["x-amz-server-side-encryption"], "aws:kms");
+        assert_eq!(
+            headers["x-amz-server-side-encryption-aws-kms-key-id"],
+            "nightly"
+        );
+    }
+    desk.variables[0].1 = "rot13".to_owned();
+    desk.run(BACKUP).with(2);
+}
+
+#[test]
+fn an_upload_gets_time_according_to_its_size() {
+    let mut desk = Desk::with(1500);
+    desk.variables
+        .push(("AWS_READ_TIMEOUT".to_owned(), "2s".to_owned()));
+    let slow = StoreFault::Late(Duration::from_millis(2500));
+    desk.store
+        .fail(move |method, path| (method == Method::PUT && is_part(path)).then_some(slow));
+    let words = format!("{BACKUP} --compression none --workers 1 --batch-size 2000 --retry-for 1s");
+    desk.run(&words).with(0);
+}
+
+#[test]
+fn federated_credentials_of_google_are_refused_with_a_way_out() {
+    let mut desk = Desk::with(0);
+    let file = desk.world.at("federated.json");
+    std::fs::write(&file, r#"{"type":"external_account"}"#).unwrap();
+    let (_, url) = desk.store.environment()[0].clone();
+    desk.variables = vec![
+        ("GOOGLE_APPLICATION_CREDENTIALS".to_owned(), file),
+        ("GOOGLE_BASE_URL".to_owned(), url),
+        ("GOOGLE_ALLOW_HTTP".to_owned(), "true".to_owned()),
+    ];
+    let backup = "col backup Article -o gs://backups/a";
+    let refused = desk.run(backup).with(2);
+    for words in ["federated credentials", "GOOGLE_BEARER_TOKEN"] {
+        assert!(refused.stderr.contains(words), "{refused:#?}");
+    }
+    desk.variables
+        .push(("GOOGLE_BEARER_TOKEN".to_owned(), "token".to_owned()));
+    desk.run(backup).with(0);
+    let uploads = desk.store.uploads();
+    assert!(uploads.iter().all(|it| it.contains_key("content-md5")));
+}
