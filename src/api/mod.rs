@@ -26,6 +26,7 @@ use std::time::Duration;
 pub use crate::archive::{Format, Reading};
 use crate::commands::question::Confirm;
 pub use crate::commands::question::{Question, Risk};
+pub use crate::commands::request::Differential;
 pub use crate::commands::request::{
     BackupOptions, ClearOptions, CopyOptions, Limits, Request, RestoreOptions,
 };

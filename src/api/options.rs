@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::archive::{Format, Reading};
 use crate::commands::request::{
-    BackupOptions, ClearOptions, CopyOptions, Limits, Request, RestoreOptions, Work,
+    BackupOptions, ClearOptions, CopyOptions, Differential, Limits, Request, RestoreOptions, Work,
 };
 use crate::commands::{
     BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Inactive, Labels, Reshape, Subset,
@@ -75,6 +75,7 @@ setters!(BackupOptions {
     labels: Labels,
     block_writes: Option<BlockedUntil>,
     keep_last: Option<NonZeroU32>,
+    differential: Option<Differential>,
 });
 
 setters!(RestoreOptions {

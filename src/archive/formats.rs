@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use super::features::Base;
 use super::header::Header;
 use super::layout::document::{self, Document};
 use super::layout::folder::Folder;
-use super::layout::folder::manifest::read_head;
+use super::layout::folder::manifest::{Head, read_head};
+use super::layout::folder::version_2::{Envelope, Unlocked};
 use super::layout::foreign::{self, Told};
 use super::layout::jsonl::JsonLines;
 use super::layout::parquet::Parquet;
@@ -89,7 +91,8 @@ pub(super) fn is_export(at: &Location) -> Result<bool> {
     }
 }
 
-/// Opens a finished archive that this program wrote; `None` for anything else. Reads no objects.
+/// Opens a finished archive that this program wrote; `None` for anything else. Reads no objects, and of version
+/// 2.0 only the envelope.
 pub(super) fn open_ours(at: &Location) -> Result<Option<Found>> {
     // One request tells all: a destination may have thousands of archives.
     let entries = at.storage.list(&at.key)?;
@@ -102,6 +105,7 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<Found>> {
         return Ok(None);
     }
     match read_head(at) {
+        Ok(Some(head)) if head.features.is_some() => Ok(Some(envelope(at, head)?.whole()?.found())),
         Ok(Some(head)) => folder_of(&head.header)?.open_with(at, head).map(Some),
         Ok(None) => Ok(None),
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
@@ -121,6 +125,7 @@ pub(super) fn open(at: &Location, told: &Told) -> Result<Found> {
         };
     }
     match read_head(at) {
+        Ok(Some(head)) if head.features.is_some() => open_version_2(at, head, Envelope::whole),
         Ok(Some(head)) => folder_of(&head.header)?.open_with(at, head),
         Ok(None) => Err(Error::new(
             Kind::Difference,
@@ -128,6 +133,54 @@ pub(super) fn open(at: &Location, told: &Told) -> Result<Found> {
         )),
         Err(error) if error.kind() == Kind::NotFound => foreign::open_document(at, told),
         Err(error) => Err(error),
+    }
+}
+
+fn envelope(at: &Location, head: Head) -> Result<Envelope> {
+    let format = folder_of(&head.header)?;
+    Envelope::read(at, head, format)
+}
+
+/// Opens a folder of version 2.0 and its base. `check` decides about their envelopes.
+pub(super) fn open_version_2(
+    at: &Location,
+    head: Head,
+    check: fn(Envelope) -> Result<Envelope>,
+) -> Result<Found> {
+    let own = check(envelope(at, head)?)?;
+    let open_base = |base: &Base| -> Result<Unlocked> {
+        let opened = check(envelope_of_base(at, base)?).and_then(Envelope::unlock);
+        opened.map_err(|error| error.within(format_args!("its base `{}`", base.name)))
+    };
+    let base = own.outline.features.base.clone();
+    let own = own.unlock()?;
+    Ok(own.found(base.as_ref().map(open_base).transpose()?))
+}
+
+/// The envelope of the base of the differential at `at`.
+pub(super) fn envelope_of_base(at: &Location, base: &Base) -> Result<Envelope> {
+    let lost = |what: &str| {
+        let message = format!("it is a differential, and its base `{}` {what}", base.name);
+        Error::new(Kind::Difference, message)
+            .with_hint("put the base back beside it, or choose another archive")
+    };
+    let at = Location::new(&at.storage, &base.name);
+    let is_name = !base.name.contains('/') && !base.name.starts_with('.');
+    if !is_name || !at.storage.exists(&at.within("manifest.json"))? {
+        return Err(lost("is missing"));
+    }
+    let head = match read_head(&at) {
+        Err(error) if error.kind() == Kind::NotFound => None,
+        head => head?,
+    };
+    let head = head.ok_or_else(|| lost("is damaged"))?;
+    if !head.features.as_ref().is_some_and(|it| it.is_base()) {
+        return Err(lost("was replaced by another archive"));
+    }
+    let found = envelope(&at, head);
+    match found.map_err(|error| error.within(format_args!("its base `{}`", base.name)))? {
+        found if found.seal == base.seal => Ok(found),
+        _ => Err(lost("was replaced by another archive")),
     }
 }
 

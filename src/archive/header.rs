@@ -16,6 +16,9 @@ pub const VERSION: &str = "1.0";
 /// The version of a document that was written to a pipe: its header lacks what is known only at the end.
 const STREAMED: &str = "1.1";
 
+/// The version of a folder with features: a base, a differential, or an encrypted one.
+pub(super) const VERSION_2: &str = "2.0";
+
 /// Whether an archive has objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contents {
@@ -167,6 +170,19 @@ impl Header {
 
     /// The metadata, which has the same length before and after the archive is sealed.
     pub(crate) fn metadata(&self, is_sealed: bool) -> String {
+        self.metadata_of(if self.is_streamed { STREAMED } else { VERSION }, is_sealed)
+    }
+
+    /// Metadata that are never written again, and so lack what is known only at the end.
+    pub(super) fn lasting_metadata(&self) -> String {
+        let lasting = Header {
+            is_streamed: true,
+            ..self.clone()
+        };
+        lasting.metadata_of(VERSION_2, false)
+    }
+
+    fn metadata_of(&self, version: &str, is_sealed: bool) -> String {
         let finished = match &self.finished {
             Some(time) => quoted(&spell(time)),
             None => "null".to_owned(),
@@ -189,7 +205,7 @@ impl Header {
                 r#"{{"version":{},"timestamp":{},"collection":{},"weaviate_version":{},"type":"{}",{}"#,
                 r#""batch_size":{},"options":{},"started":{},{}}}"#
             ),
-            quoted(if self.is_streamed { STREAMED } else { VERSION }),
+            quoted(version),
             quoted(&spell(&self.started)),
             quoted(self.collection.as_str()),
             quoted(&self.weaviate_version),
@@ -213,10 +229,19 @@ impl Header {
 
     /// Parses the metadata of any program.
     pub(crate) fn parse(metadata: &str, definition: Definition) -> Result<Self> {
+        Header::parse_version(metadata, definition, &[VERSION, STREAMED])
+    }
+
+    /// Parses metadata of one of these versions.
+    pub(super) fn parse_version(
+        metadata: &str,
+        definition: Definition,
+        versions: &[&str],
+    ) -> Result<Self> {
         let found: Value = serde_json::from_str(metadata).map_err(|cause| {
             Error::new(Kind::Difference, "the metadata are not JSON").with_cause(cause)
         })?;
-        check_version(&found)?;
+        check_version(&found, versions)?;
         let text = |name: &str| found.get(name).and_then(Value::as_str);
         let number = |name: &str| found.get(name).and_then(Value::as_u64).unwrap_or(0);
         let time = |name: &str| text(name).map(parse_time).transpose();
@@ -325,14 +350,14 @@ pub(crate) fn unpatch(bytes: &mut [u8]) {
     }
 }
 
-fn check_version(metadata: &Value) -> Result<()> {
+fn check_version(metadata: &Value, versions: &[&str]) -> Result<()> {
     match metadata.get("version") {
         None => Ok(()),
-        Some(Value::String(version)) if version == VERSION || version == STREAMED => Ok(()),
+        Some(Value::String(version)) if versions.contains(&version.as_str()) => Ok(()),
         Some(version) => Err(Error::new(
             Kind::Incompatible,
             format!(
-                "the archive has version `{}`; this program reads versions {VERSION} and {STREAMED}",
+                "the archive has version `{}`; this program reads versions {VERSION} and {STREAMED}, and folders of version {VERSION_2}",
                 bare(version)
             ),
         )

@@ -8,12 +8,16 @@
 //! reads every byte. Documents of other programs can be read, but not written. This module knows neither servers nor
 //! journals.
 //!
-//! The format version is 1.0, and 1.1 for a [`StreamedDocument`]; other versions are refused by name.
+//! The format version is 1.0, 1.1 for a [`StreamedDocument`], and 2.0 for a folder with features, such as encryption;
+//! other versions are refused by name.
 
 mod assurance;
+pub(crate) mod encryption;
 mod ends;
+mod features;
 mod formats;
 mod header;
+mod index;
 mod layout;
 mod open;
 mod reseal;
@@ -24,16 +28,20 @@ pub(crate) mod tests;
 mod trailer;
 mod unfinished;
 mod verify;
+mod workspace;
 mod wrong_class;
 
 pub use crate::pipe::{Selection, dimensions, is_tenant_name};
 pub(crate) use assurance::Assurance;
 pub use ends::sink::{ArchiveSink, Batch, SinkOptions};
 pub use ends::source::ArchiveSource;
+pub(crate) use features::{Base, Changes, Features, Outline};
 pub use formats::Format;
 pub use header::{Contents, Header, Options, VERSION};
+pub(crate) use index::{Entries, Hashing, Index, IndexWriter, Indexed};
 pub use layout::Sealed;
 pub use layout::document::stream::StreamedDocument;
+pub(crate) use layout::folder::version_2::{BaseIndex, Opening};
 pub(crate) use layout::foreign::{ColumnOptions, Told, VectorType};
 pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
@@ -43,3 +51,4 @@ pub use tenants::tenants_hash;
 pub use trailer::{Ending, Frame, Hex, Integrity, KeyText, TenantEntry, TenantState, Trailer};
 pub use unfinished::{UnfinishedArchive, short_name};
 pub use verify::{Verdict, verify};
+pub(crate) use workspace::{List, Workspace};

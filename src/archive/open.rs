@@ -8,8 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::assurance::Assurance;
+use super::encryption::keyring;
+use super::features::Outline;
 use super::formats;
 use super::header::Header;
+use super::layout::folder::version_2::{BaseIndex, Envelope};
 use super::layout::foreign::{Foreign, Reading, Told};
 use super::layout::{Found, Layout, Location, Units};
 use super::tenants;
@@ -141,7 +144,7 @@ impl Archive {
     }
 
     /// Opens the archive `key` if this program wrote and finished it; `None` for any other file or folder, which is not
-    /// read further.
+    /// read further. Of an archive of version 2.0, only what needs neither a key nor a base is opened: no objects.
     pub fn find_ours(storage: &Arc<dyn Storage>, key: &str) -> Result<Option<Self>> {
         let at = Location::new(storage, key);
         match formats::open_ours(&at) {
@@ -162,12 +165,68 @@ impl Archive {
         Archive::of(&at, formats::open(&at, told))
     }
 
+    /// Opens an archive for [`Archive::verify`]. If it is encrypted and no key was passed, that checks its stored bytes.
+    pub(crate) fn open_to_check(path: &Path, policy: &Policy) -> Result<Self> {
+        let (storage, name) = split_path(path, policy)?;
+        Archive::open_to_check_in(&storage, name)
+    }
+
+    /// The same for the archive `key` of a storage.
+    pub(crate) fn open_to_check_in(storage: &Arc<dyn Storage>, key: &str) -> Result<Self> {
+        match Archive::open_in(storage.clone(), key) {
+            Err(error) if error.kind() == Kind::Unauthorised && !keyring::has_secrets() => {
+                let found = Archive::find_ours(storage, key)?;
+                found.filter(Archive::is_encrypted).ok_or(error)
+            }
+            opened => opened,
+        }
+    }
+
+    /// What it shows without a key; `None` before version 2.0.
+    pub(crate) fn envelope(&self) -> Option<&Arc<Envelope>> {
+        self.0.units.envelope()
+    }
+
+    pub(crate) fn outline(&self) -> Outline {
+        let outline = self.envelope().map(|it| it.outline.clone());
+        outline.unwrap_or_default()
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        let envelope = self.envelope();
+        envelope.is_some_and(|it| it.outline.features.encryption.is_some())
+    }
+
+    /// False if only its envelope was opened.
+    pub(crate) fn is_readable(&self) -> bool {
+        self.0.units.is_readable()
+    }
+
+    /// The index of a base: from the folder `copy` if that has it, otherwise from the archive. Without a key for it, the
+    /// error is of kind `Unauthorised`.
+    pub(crate) fn index(&self, copy: &Path) -> Result<BaseIndex> {
+        let missing = || Error::new(Kind::Difference, "it has no index");
+        self.envelope().ok_or_else(missing)?.clone().index(copy)
+    }
+
+    /// The base of a differential, as [`Archive::find_ours`] opens it.
+    pub(crate) fn base(&self) -> Result<Option<Self>> {
+        let Some(base) = self.outline().features.base else {
+            return Ok(None);
+        };
+        let envelope = formats::envelope_of_base(&self.0.at, &base);
+        let envelope =
+            envelope.map_err(|it| it.within(format_args!("`{}`", self.path().display())))?;
+        let at = Location::new(&self.0.at.storage, base.name);
+        Archive::of(&at, envelope.whole().map(Envelope::found)).map(Some)
+    }
+
     /// Opens and checks an archive whose layout is known.
     pub(crate) fn open_as(layout: &dyn Layout, at: &Location) -> Result<Self> {
         Archive::of(at, layout.open(at))
     }
 
-    fn of(at: &Location, found: Result<Found>) -> Result<Self> {
+    pub(super) fn of(at: &Location, found: Result<Found>) -> Result<Self> {
         let opened = found.and_then(|mut found| {
             let options = &found.header.options;
             let selected_tenants = match &mut found.trailer {

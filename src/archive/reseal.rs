@@ -214,11 +214,14 @@ fn reseal_folder(at: &Location) -> Result<Sealed> {
             Error::new(Kind::Difference, format!("`{file}` is not JSON")).with_cause(cause)
         })
     };
-    let metadata = json("metadata.json")?
-        .get("metadata")
-        .cloned()
-        .unwrap_or_default()
-        .to_string();
+    let head = json("metadata.json")?;
+    if head.get("features").is_some() {
+        let message = "an archive of version 2.0 cannot be edited";
+        return Err(Error::new(Kind::Incompatible, message)
+            .with_hint("edit the copy that `elysiactl col verify --salvage <DEST>` makes of an archive that is not encrypted"));
+    }
+    let metadata = head.get("metadata").cloned().unwrap_or_default();
+    let metadata = metadata.to_string();
     if mark(&metadata) != Some(true) {
         return Err(Error::new(
             Kind::Difference,

@@ -6,6 +6,7 @@
 
 mod blocks;
 mod remains;
+mod secret;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,11 +14,14 @@ use std::sync::Arc;
 
 use blocks::Blocks;
 use remains::{Block, LONGEST, Remains};
+use secret::Secret;
 
+use super::encryption::ENDING;
 use super::ends::sink::SinkOptions;
-use super::formats::{Format, find_unfinished, folder_of};
+use super::formats::{Format, find_unfinished, folder_of, open_version_2};
 use super::header::Header;
 use super::layout::document::bytes::read_opening;
+use super::layout::folder::manifest::read_head;
 use super::layout::{Location, Taken, UnitReader};
 use super::open::{Archive, split_path};
 use super::reseal::Copy;
@@ -57,7 +61,7 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
         Damaged::open(&at).map_err(|error| error.within(format_args!("`{}`", from.display())))?;
     let target = storage::open(into, &policy)?;
     target.make_folder("")?;
-    let (copy, sink) = begin(&target, &damaged.new_header(), damaged.format()?)?;
+    let (copy, sink) = begin(damaged.draft(target)?)?;
     let written = write(damaged, &copy, Copy::new(sink)).await;
     if written.is_err() {
         // Nobody resumes the copy. The first error is the one to report.
@@ -67,15 +71,10 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
 }
 
 /// A new archive whose name is free.
-fn begin(
-    target: &Arc<dyn Storage>,
-    header: &Header,
-    (format, codec): (Format, Codec),
-) -> Result<(UnfinishedArchive, super::ArchiveSink)> {
+fn begin(draft: UnfinishedArchive) -> Result<(UnfinishedArchive, super::ArchiveSink)> {
     let mut number = 1;
     loop {
-        let copy =
-            UnfinishedArchive::new(target.clone(), header.clone(), format, codec).numbered(number);
+        let copy = draft.clone().numbered(number);
         if !copy.is_taken()? {
             let sink = copy.create(SinkOptions::default())?;
             return Ok((copy, sink));
@@ -132,6 +131,8 @@ struct Damaged {
     header: Header,
     remains: Remains,
     blocks: Source,
+    /// Set if it is encrypted.
+    secret: Option<Secret>,
 }
 
 /// Where the blocks come from.
@@ -150,8 +151,19 @@ enum Source {
 
 impl Damaged {
     fn open(at: &Location) -> Result<Self> {
-        match Archive::open_in(at.storage.clone(), &at.key) {
-            Ok(archive) if archive.is_ours() => return Damaged::listed(archive),
+        let is_folder = at.storage.is_folder(&at.key)?;
+        let head = is_folder.then(|| read_head(at).ok().flatten()).flatten();
+        let head = head.filter(|head| head.features.is_some());
+        let features = head.as_ref().and_then(|head| head.features.clone());
+        let encryption = features.and_then(|features| features.encryption);
+        let secret = encryption.map(|it| Secret::of(at, it)).transpose()?;
+        let opened = match head {
+            // Its table of contents is of use even if files are missing.
+            Some(head) => Archive::of(at, open_version_2(at, head, Ok)),
+            None => Archive::open_in(at.storage.clone(), &at.key),
+        };
+        match opened {
+            Ok(archive) if archive.is_ours() => return Damaged::listed(archive, secret),
             Ok(_) => {
                 let message = "it was written by another program and has no blocks to save";
                 return Err(
@@ -166,18 +178,21 @@ impl Damaged {
             let found = find_unfinished(at)?.map(|(header, _)| header);
             found.ok_or_else(beyond_help)
         };
-        if at.storage.is_folder(&at.key)? {
-            let header = unfinished()?;
+        if is_folder {
+            let mut header = unfinished()?;
+            if let Some(secret) = &secret {
+                header.definition = secret.definition(at)?;
+            }
             let format = folder_of(&header)?.0;
             let folder = at.within(format.folder());
             let mut parts = Vec::new();
             for (name, _) in at.storage.list(&folder)? {
-                if name.ends_with(&format.extension()) {
+                if name.trim_end_matches(ENDING).ends_with(&format.extension()) {
                     parts.push(format!("{folder}/{name}"));
                 }
             }
             let blocks = Source::Folder(at.clone(), parts.into_iter());
-            return Damaged::unlisted(header, blocks);
+            return Damaged::unlisted(header, blocks, secret);
         }
         let header = match read_opening(&*at.storage, &at.key) {
             Ok(Some(opening)) => opening.header,
@@ -185,10 +200,10 @@ impl Damaged {
             _ => unfinished()?,
         };
         let blocks = Source::Document(Blocks::open(at, &header)?);
-        Damaged::unlisted(header, blocks)
+        Damaged::unlisted(header, blocks, None)
     }
 
-    fn listed(archive: Archive) -> Result<Self> {
+    fn listed(archive: Archive, secret: Option<Secret>) -> Result<Self> {
         let header = archive.header().clone();
         let at_end = archive
             .trailer()
@@ -202,14 +217,16 @@ impl Damaged {
                 next: 0,
                 lost: 0,
             },
+            secret,
         })
     }
 
-    fn unlisted(header: Header, blocks: Source) -> Result<Self> {
+    fn unlisted(header: Header, blocks: Source, secret: Option<Secret>) -> Result<Self> {
         Ok(Damaged {
             remains: Remains::of(&header, &[&header.definition])?,
             header,
             blocks,
+            secret,
         })
     }
 
@@ -228,16 +245,26 @@ impl Damaged {
         header
     }
 
-    fn format(&self) -> Result<(Format, Codec)> {
-        let options = &self.header.options;
-        Ok((
-            Format::parse(&options.format)?,
-            Codec::parse(&options.compression)?,
-        ))
+    /// The new archive. It is encrypted if the damaged one is, with the same key.
+    fn draft(&self, target: Arc<dyn Storage>) -> Result<UnfinishedArchive> {
+        let (header, options) = (self.new_header(), &self.header.options);
+        let format = Format::parse(&options.format)?;
+        let codec = Codec::parse(&options.compression)?;
+        match &self.secret {
+            None => Ok(UnfinishedArchive::new(target, header, format, codec)),
+            Some(secret) => {
+                let opening = secret.opening(&header, (format.name(), codec))?;
+                UnfinishedArchive::of_opening(target, opening, None)
+            }
+        }
     }
 
     /// What is left of the next block; `None` at the end.
     fn next(&mut self) -> Result<Option<Block>> {
+        let plain = |stored: Vec<u8>| match &self.secret {
+            Some(secret) => secret.decrypt_intact(&stored),
+            None => stored,
+        };
         match &mut self.blocks {
             Source::Listed {
                 archive,
@@ -254,8 +281,14 @@ impl Damaged {
                     // A part of a folder may be missing.
                     Err(error) if matches!(error.kind(), Kind::Difference | Kind::NotFound) => {
                         let (storage, key) = archive.place();
-                        let stored = stored(&Location::new(storage, key), frame)?;
-                        let block = self.remains.read(&stored)?;
+                        // Without one of its files, nobody knows which objects in a range of a differential still hold.
+                        let block = match archive.outline().features.base {
+                            Some(_) => Block::sound(Vec::new()),
+                            None => {
+                                let stored = stored(&Location::new(storage, key), frame)?;
+                                self.remains.read(&plain(stored))?
+                            }
+                        };
                         *lost += frame.count.saturating_sub(block.count());
                         Ok(Some(block))
                     }
@@ -269,7 +302,7 @@ impl Damaged {
             Source::Folder(at, parts) => match parts.next() {
                 Some(part) => {
                     let stored = read_range(at, &part, 0..u64::MAX)?;
-                    self.remains.read(&stored).map(Some)
+                    self.remains.read(&plain(stored)).map(Some)
                 }
                 None => Ok(None),
             },

@@ -283,12 +283,17 @@ impl Trailer {
         let trailer: Trailer = serde_json::from_str(text).map_err(|cause| {
             Error::new(Kind::Difference, "the table of contents is damaged").with_cause(cause)
         })?;
-        match trailer.integrity.version {
-            1 if !trailer.is_countable() => Err(Error::new(
+        trailer.checked()
+    }
+
+    /// Refuses a table of contents that readers cannot work with.
+    pub(super) fn checked(self) -> Result<Self> {
+        match self.integrity.version {
+            1 if !self.is_countable() => Err(Error::new(
                 Kind::Difference,
                 "the table of contents has invalid counts or sizes",
             )),
-            1 => Ok(trailer),
+            1 => Ok(self),
             other => Err(Error::new(
                 Kind::Incompatible,
                 format!("the checksums have version {other}; this program reads version 1"),

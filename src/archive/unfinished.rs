@@ -8,11 +8,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::archive::ends::sink::{ArchiveSink, SinkOptions};
-use crate::archive::formats::{Format, find_unfinished};
+use crate::archive::formats::{Format, find_unfinished, folder_of};
 use crate::archive::header::{Contents, Header};
+use crate::archive::layout::folder::version_2::{Opening, Version2};
 use crate::archive::layout::{End, Layout, Location, Sealed};
 use crate::archive::open::Archive;
 use crate::archive::trailer::Ending;
+use crate::archive::workspace::Workspace;
 use crate::disk;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
@@ -49,6 +51,27 @@ impl UnfinishedArchive {
             header,
             layout,
         }
+    }
+
+    /// Like [`UnfinishedArchive::new`], for a folder of version 2.0. A base and a differential need a workspace.
+    pub(crate) fn of_opening(
+        storage: Arc<dyn Storage>,
+        opening: Opening,
+        workspace: Option<Workspace>,
+    ) -> Result<Self> {
+        let header = opening.header()?;
+        let layout = Version2::new(folder_of(&header)?, opening, workspace)?;
+        Ok(UnfinishedArchive::of_layout(
+            storage,
+            header,
+            Arc::new(layout),
+        ))
+    }
+
+    /// Like [`UnfinishedArchive::resume`], for an archive whose header cannot be read back.
+    pub(crate) fn found_as(self, name: &str) -> Result<Self> {
+        UnfinishedArchive::resume(self.storage.clone(), name, &self.header_hash())?;
+        Ok(self.replacing(name))
     }
 
     /// The same archive with a numbered name: number 2 adds `_2` before the extension.
@@ -106,7 +129,7 @@ impl UnfinishedArchive {
 
     /// Identifies this archive from its first byte; needed to resume it.
     pub fn header_hash(&self) -> String {
-        self.header.hash()
+        self.layout.header_hash(&self.header)
     }
 
     /// The current header.
@@ -230,10 +253,11 @@ impl UnfinishedArchive {
     }
 }
 
-/// `{collection}_{full|schema}_{YYYYmmdd_HHMMSS}` in UTC, with `_2` and so on for further archives of the same second,
+/// `{collection}_{full|diff|schema}_{YYYYmmdd_HHMMSS}` in UTC, with `_2` and so on for further archives of the same second,
 /// and the extension of the layout.
 fn file_name(header: &Header, layout: &dyn Layout, number: u32) -> String {
     let contents = match header.contents {
+        Contents::Full if layout.is_differential() => "diff",
         Contents::Full => "full",
         Contents::SchemaOnly => "schema",
     };

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use super::open::Archive;
-use super::trailer::{Hex, KeyText, Trailer};
+use super::trailer::{Frame, Hex, KeyText, Trailer};
 use crate::archive::ends::unit::Unit;
 use crate::error::{Error, Kind, Result};
 use crate::format::{Digest, Digester, Shape, Tallies};
@@ -36,11 +36,17 @@ pub fn verify(path: &Path) -> Result<Verdict> {
     Archive::open(path)?.verify()
 }
 
+const UNDECRYPTED: &str = "every stored byte was checked, but decryption was not tried; pass --decrypt-with FILE for that";
+
 const BUDGET: Budget = Budget::of(1000, 4 << 20);
 
 impl Archive {
     /// Reads the whole archive; see [`verify`].
     pub fn verify(&self) -> Result<Verdict> {
+        self.check_files()?;
+        if !self.is_readable() {
+            return self.verify_unread();
+        }
         let mut digester = Digester::new(Shape::of(self.definition())?);
         let mut passed = 0;
         for index in 0..self.0.units.count() {
@@ -53,6 +59,29 @@ impl Archive {
             check_tallies(trailer, &tallies)?;
         }
         Ok(self.verdict(tallies, passed))
+    }
+
+    /// Checks the files of version 2.0 that no unit reads: all of them if only the envelope is open.
+    fn check_files(&self) -> Result<()> {
+        let Some(envelope) = self.envelope() else {
+            return Ok(());
+        };
+        let is_unread = |file: &&Frame| file.count == 0 || !self.is_readable();
+        let mut unread = envelope.files().iter().filter(is_unread);
+        let checked = unread.try_for_each(|file| envelope.check(file));
+        checked.map_err(|error| error.within(format_args!("`{}`", self.path().display())))
+    }
+
+    /// The verdict without a key, after the archive's own files were checked.
+    fn verify_unread(&self) -> Result<Verdict> {
+        if let Some(base) = self.base()? {
+            base.check_files()?;
+        }
+        let mut verdict = self.verdict(Tallies::default(), self.object_count());
+        let digest = self.trailer().and_then(|it| it.integrity.digest);
+        verdict.digest = digest.map(|it| Digest(it.0)).unwrap_or_default();
+        verdict.warnings.push(UNDECRYPTED.to_owned());
+        Ok(verdict)
     }
 
     /// Compares the stored bytes of the selected units with their hashes, without decoding them. `stop` may end it

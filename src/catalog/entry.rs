@@ -69,7 +69,9 @@ impl Entry {
     /// False if somebody has renamed or copied the archive: a backup puts its start into the name.
     pub fn has_given_name(&self) -> bool {
         let start = self.timestamp.strftime("_%Y%m%d_%H%M%S").to_string();
-        let contents = if self.contents == "full" {
+        let contents = if is_differential(&self.file) {
+            "_diff"
+        } else if self.contents == "full" {
             "_full"
         } else {
             "_schema"
@@ -82,6 +84,25 @@ impl Entry {
     pub fn is_of_everything(&self) -> bool {
         self.contents == "full" && self.selection.is_empty()
     }
+}
+
+/// True for a name that a backup gives to a differential: `_diff_` and then only the numbers of its start.
+pub(crate) fn is_differential(file: &str) -> bool {
+    let is_stamp = |it: &str| it.bytes().all(|byte| byte.is_ascii_digit() || byte == b'_');
+    file.rsplit_once("_diff_")
+        .is_some_and(|(_, rest)| is_stamp(rest))
+}
+
+/// The name that a differential would have as a full archive, and the other way round. A number counts for both, so
+/// that archives of the same second stay in order.
+pub(crate) fn twin_of(file: &str) -> String {
+    let words = if is_differential(file) {
+        ["_diff_", "_full_"]
+    } else {
+        ["_full_", "_diff_"]
+    };
+    let (start, end) = file.rsplit_once(words[0]).unwrap_or((file, ""));
+    [start, words[1], end].concat()
 }
 
 /// The archive that a user names: `latest`, `latest:COLLECTION`, the start of an id, or the name of a file.

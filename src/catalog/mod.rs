@@ -25,6 +25,7 @@ mod verification;
 pub use cache::{FILE, cached, remember};
 pub(crate) use drill::DrillMark;
 pub use entry::{Entry, Group, select};
+pub(crate) use entry::{is_differential, twin_of};
 pub(crate) use mark::is_there;
 pub use mark::leftovers;
 pub use readers::{Reading, reader_of, used};

@@ -160,6 +160,9 @@ fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
     for paper in ["report.json", "report.html", "rejects.jsonl", REPEATED] {
         storage.remove(&format!(".{archive}.{paper}"))?;
+        if paper != REPEATED {
+            storage.remove(&format!(".{archive}.{paper}.age"))?;
+        }
     }
     storage.remove(&Verification::key(archive))?;
     forget_all(storage, archive)?;

@@ -21,6 +21,9 @@ pub struct Verification {
     /// True if the backup found that the archive differs from its collection. Correct checksums do not change that.
     #[serde(default)]
     pub differs_from_source: bool,
+    /// True if this or an earlier verification has decrypted the archive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_decrypted: bool,
 }
 
 impl Verification {
@@ -32,7 +35,19 @@ impl Verification {
             time,
             is_good,
             differs_from_source: false,
+            is_decrypted: false,
         }
+    }
+
+    pub(crate) fn decrypted(self, is_decrypted: bool) -> Self {
+        Verification {
+            is_decrypted,
+            ..self
+        }
+    }
+
+    pub(crate) fn is_decrypted(&self) -> bool {
+        self.is_decrypted
     }
 
     /// The name of the file for an archive.

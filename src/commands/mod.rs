@@ -53,6 +53,7 @@ pub use backups::{
     Verdict, check_fresh, find_archives, find_exactly, latest_archives, list_archives, plan_prune,
     prune, show_archive,
 };
+pub(crate) use backups::{details_at, outline_at, rekey};
 pub use clear::ClearPlan;
 pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise};
 pub use collections::{

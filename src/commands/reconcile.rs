@@ -63,9 +63,20 @@ pub(super) async fn compare(
     known: &BTreeSet<Key>,
     since: Since,
 ) -> Result<(Census, u64)> {
-    let (mut census, mut listed) = (Census::default(), 0);
     let archived = archive.source();
     let archived = InOrder::of(policy, &archived, lanes_in_order(archive));
+    compare_keys(policy, live, archived, known, since).await
+}
+
+/// Like [`compare`], with the keys of the archive.
+pub(super) async fn compare_keys(
+    policy: &Policy,
+    live: &impl Source,
+    archived: impl KeyStream<Error = Error>,
+    known: &BTreeSet<Key>,
+    since: Since,
+) -> Result<(Census, u64)> {
+    let (mut census, mut listed) = (Census::default(), 0);
     let live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
     let mut keys = KeyMerge::new(archived, live);
     while let Some((key, pair)) = keys.next().await? {

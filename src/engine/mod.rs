@@ -28,6 +28,7 @@ pub use committer::Committer;
 pub use context::Context;
 pub use ends::Ends;
 pub use memory::Memory;
+pub(crate) use page_size::RateLimiter;
 pub use page_size::{usual_batch, usual_page};
 pub use run::run;
 pub use stop::Stop;

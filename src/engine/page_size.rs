@@ -188,7 +188,7 @@ pub fn usual_page(tuning: &Tuning, max_objects: u32, total: u64, bytes_per_objec
 }
 
 /// Keeps a run below its rate limits; shared by all lanes.
-pub(super) struct RateLimiter {
+pub(crate) struct RateLimiter {
     objects_per_second: Option<f64>,
     bytes_per_second: Option<f64>,
     free_at: Mutex<Instant>,

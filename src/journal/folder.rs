@@ -258,7 +258,8 @@ impl JobFolder {
         self.text("verification.json")
     }
 
-    fn text(&self, name: &str) -> Result<Option<String>> {
+    /// The content of a file that [`JobFolder::save`] has written.
+    pub(crate) fn text(&self, name: &str) -> Result<Option<String>> {
         let path = self.file(name);
         let text = durable::read(&path)?.map(String::from_utf8).transpose();
         text.map_err(|cause| {
@@ -297,7 +298,13 @@ impl JobFolder {
     pub fn delete_journal(&self) -> Result<()> {
         durable::delete_folder(&self.file("journal"))?;
         durable::delete_folder(&self.file("versions"))?;
+        durable::delete_folder(&self.workspace_path())?;
         durable::delete_folder(&self.file("facts"))
+    }
+
+    /// The folder for the local files of a backup into an archive of version 2.0. It is deleted with the journal.
+    pub(crate) fn workspace_path(&self) -> PathBuf {
+        self.file("archive")
     }
 
     /// The file for the versions of the objects of one collection. It is deleted with the journal.

@@ -60,14 +60,15 @@ impl<'a> Staging<'a> {
         }
     }
 
-    /// The key of the report, which a backup writes after it has published the archive.
-    pub(crate) fn report(&self) -> String {
-        format!(".{}.report.json", self.name)
+    /// The keys of the report, plain and encrypted. A backup writes one of them after it has published the archive.
+    pub(crate) fn reports(&self) -> [String; 2] {
+        ["", ".age"].map(|ending| format!(".{}.report.json{ending}", self.name))
     }
 
     /// True if the backup of this archive came to its end.
     pub(crate) fn was_finished(&self) -> Result<bool> {
-        self.storage.exists(&self.report())
+        let [plain, encrypted] = self.reports();
+        Ok(self.storage.exists(&plain)? || self.storage.exists(&encrypted)?)
     }
 
     /// True if the name belongs to a published archive, or to anything else that must not be replaced.

@@ -28,6 +28,10 @@ const NOT_RESUMED: &[(&str, &str)] = &[
         "for the terminal of one process",
     ),
     ("include-data include-vectors keep-schema", "the default"),
+    (
+        "passphrase-file",
+        "recorded as --decrypt-with is, and slow on purpose; see the tests of archives",
+    ),
     ("ping-url", "a secret; the resume warns"),
     ("url grpc-url", "every case has them as variables"),
     ("api-key target-api-key", "a secret; the resume asks for it"),
@@ -129,6 +133,18 @@ const BACKUP: &[Case] = &[
         &["--all", "--exclude Book", "--skip-inactive", "--fail-fast"],
     ),
     ("Book -o out", &["--with-references"]),
+    (
+        "Article -o out --format jsonl",
+        &["--differential", "--full-every 3d", "--compare content"],
+    ),
+    (
+        "Article -o out --format jsonl",
+        &[
+            "--encrypt-to @{keys}/public",
+            "--index-key {keys}/index",
+            "--decrypt-with {keys}/private",
+        ],
+    ),
 ];
 
 const RESTORE: &[Case] = &[
@@ -154,6 +170,10 @@ const RESTORE: &[Case] = &[
             "--replication-factor 1",
             "--vectorizer none",
         ],
+    ),
+    (
+        "--from {keys} latest:Article --name New",
+        &["--decrypt-with {keys}/private"],
     ),
     ("--from {in} latest:Shop --name New", &["--tenant warm"]),
     ("--from {in} latest:Shop --name New", &["--skip-data"]),
@@ -248,6 +268,13 @@ const COPY: &[Case] = &[
 
 const CLEAR: &[Case] = &[
     ("Article", &["--force", "--backup-to out", "--block-writes"]),
+    (
+        "Article --force --backup-to out",
+        &[
+            "--encrypt-to @{keys}/public",
+            "--decrypt-with {keys}/private",
+        ],
+    ),
     ("Article Book --force", &["--delete-schema"]),
     ("Article --force", &["--method by-id"]),
     ("Article --force", &["--with-new"]),
@@ -407,6 +434,13 @@ fn archives() -> World {
     world
         .run("col backup --all --activate-tenants -o in")
         .with(0);
+    std::fs::create_dir(world.at("keys")).unwrap();
+    world.run("key new keys/index").with(0);
+    let public = world.run("key new keys/private").with(0).stdout;
+    std::fs::write(world.at("keys/public"), public).unwrap();
+    world
+        .run("col backup Article -o keys --encrypt-to @keys/public")
+        .with(0);
     world
 }
 
@@ -471,6 +505,7 @@ impl<'a> Stage<'a> {
         let line = self
             .line
             .replace("{in}", &self.inputs.at("in"))
+            .replace("{keys}", &self.inputs.at("keys"))
             .replace(
                 "{pem}",
                 concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/certificates"),

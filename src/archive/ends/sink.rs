@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::archive::index::{Hashing, Indexed};
 use crate::archive::layout::document::stream::StreamedDocument;
 use crate::archive::layout::{Encoder, Placed, UnitWriter};
 use crate::error::{Error, Kind, Result};
@@ -59,6 +60,8 @@ pub struct Batch {
     count: u32,
     span: Option<(Key, Key)>,
     tallies: Tallies,
+    /// Empty if the archive has no index.
+    index: Vec<Indexed>,
     unreadable: Vec<Reject>,
     receipt: Option<Receipt>,
 }
@@ -172,6 +175,10 @@ impl ArchiveSink {
             count: 0,
         };
         match &mut batch.digester {
+            Some(digester) if self.writer.wants_index() => {
+                let mut hashing = Hashing(digester, &mut batch.index);
+                page.objects.walk(&mut Both(&mut counted, &mut hashing))?;
+            }
             Some(digester) => page.objects.walk(&mut Both(&mut counted, digester))?,
             None => page.objects.walk(&mut counted)?,
         }
@@ -194,6 +201,9 @@ impl ArchiveSink {
         };
         let is_usual = stored.len() <= LARGEST_KEPT;
         let placed = self.writer.place(batch.lane, batch.seq, stored)?;
+        if !batch.index.is_empty() {
+            self.writer.index(batch.lane, batch.seq, &batch.index)?;
+        }
         // After huge objects, an encoder would keep all of its memory.
         if let Some(mut encoder) = batch.encoder.take().filter(|_| is_usual) {
             encoder.restart();
@@ -234,6 +244,7 @@ impl Sink for ArchiveSink {
             count: 0,
             span: None,
             tallies: Tallies::default(),
+            index: Vec::new(),
             unreadable: Vec::new(),
             receipt: None,
         }

@@ -9,9 +9,12 @@
 //! |---|---|---|---|
 //! | [`document`] | one JSON document | yes | yes |
 //! | [`folder`] | a folder of parts; what is in a part is a [`folder::part_format::PartFormat`] | yes | yes |
+//! | [`folder::version_2`] | the same in an envelope, also encrypted, or as the difference to a base | yes | yes |
 //! | [`foreign`] | a document that another program wrote | no | yes |
 
+mod differential;
 pub(super) mod document;
+mod encrypted;
 pub(super) mod folder;
 pub(super) mod foreign;
 pub(super) mod jsonl;
@@ -24,6 +27,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::archive::header::Header;
+use crate::archive::index::Indexed;
 use crate::archive::trailer::{Ending, Trailer};
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
@@ -92,6 +96,16 @@ pub(crate) trait Layout: Send + Sync {
     /// The file extension of an archive, with its dot; empty for a folder.
     fn extension(&self) -> String;
 
+    /// True if the archive holds only what differs from a base.
+    fn is_differential(&self) -> bool {
+        false
+    }
+
+    /// The hash of the header as it is stored.
+    fn header_hash(&self, header: &Header) -> String {
+        header.hash()
+    }
+
     /// Writes the header, durably, and opens the archive for its first units.
     fn begin(&self, at: &Location, header: &Header) -> Result<Box<dyn UnitWriter>>;
 
@@ -144,6 +158,16 @@ pub(crate) trait UnitWriter: Send + Sync {
     /// Writes the stored bytes of one unit; empty for a batch without objects. A repetition writes to the same place.
     /// Durable only after [`UnitWriter::sync`].
     fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed>;
+
+    /// True if [`UnitWriter::index`] is to be called for each unit with objects.
+    fn wants_index(&self) -> bool {
+        false
+    }
+
+    /// Records the objects of a unit. A repetition replaces them. Durable only after [`UnitWriter::sync`].
+    fn index(&self, _: LaneId, _seq: u64, _: &[Indexed]) -> Result<()> {
+        Ok(())
+    }
 
     /// The offset of the next unit, if receipts have offsets and must be committed in that order.
     fn origin(&self) -> Option<u64> {
@@ -212,6 +236,16 @@ pub(crate) trait Units: Send + Sync {
     /// What becomes of each column of a file of another program, one line each.
     fn columns(&self) -> &[String] {
         &[]
+    }
+
+    /// What an archive of version 2.0 shows without a key.
+    fn envelope(&self) -> Option<&Arc<folder::version_2::Envelope>> {
+        None
+    }
+
+    /// False if only the envelope was opened.
+    fn is_readable(&self) -> bool {
+        true
     }
 
     /// Reads a unit. Returns an error before any object if it is damaged.

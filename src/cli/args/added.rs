@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::{Arg, Args, Command, CommandFactory, ValueEnum};
 use jiff::Timestamp;
 
+use super::keys::{DecryptFlags, DifferentialFlags, EncryptFlags, IndexKeyFlags};
 use super::{Cli, values};
 use crate::archive::{ColumnOptions, VectorType};
 use crate::error::{Error, Kind, Result};
@@ -43,6 +44,18 @@ const GROUPS: &[(&str, &str, Augment)] = &[
     ("col", "diff", TargetReplicaFlags::augment_args),
     ("jobs", "resume", ReplicaFlags::augment_args),
     ("jobs", "resume", TargetReplicaFlags::augment_args),
+    ("col", "backup", DifferentialFlags::augment_args),
+    ("col", "backup", EncryptFlags::augment_args),
+    ("col", "clear", EncryptFlags::augment_args),
+    ("col", "backup", IndexKeyFlags::augment_args),
+    ("jobs", "resume", IndexKeyFlags::augment_args),
+    ("col", "backup", DecryptFlags::augment_args),
+    ("col", "restore", DecryptFlags::augment_args),
+    ("col", "clear", DecryptFlags::augment_args),
+    ("col", "create", DecryptFlags::augment_args),
+    ("col", "verify", DecryptFlags::augment_args),
+    ("col", "diff", DecryptFlags::augment_args),
+    ("jobs", "resume", DecryptFlags::augment_args),
 ];
 
 #[derive(Args, Clone, Debug, Default)]

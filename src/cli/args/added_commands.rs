@@ -10,16 +10,21 @@ use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
 use super::backups::ScopeArgs;
 use super::collections::ColCommand;
 use super::job::{ResumeArgs, TuningArgs};
+use super::keys::{DecryptFlags, KeyCommand, RekeyArgs};
 use super::restore::RestoreArgs;
 use super::{Command, values};
 use crate::error::Result;
 
 const GROUP: &str = "backups";
+const KEY: &str = "key";
 
-// The commands below `backups`. A doc comment would replace the description of that command.
+// The commands below `backups` and `key`. A doc comment would replace the description of that command.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum AddedCommand {
     Drill(DrillArgs),
+    Rekey(RekeyArgs),
+    #[command(skip)]
+    Key(KeyCommand),
 }
 
 /// Try out the last archives: restore, compare, search and delete them
@@ -56,6 +61,8 @@ pub(crate) struct DrillArgs {
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
+    pub keys: DecryptFlags,
+    #[command(flatten)]
     pub resume: ResumeArgs,
     #[command(flatten)]
     pub tuning: TuningArgs,
@@ -68,15 +75,25 @@ fn share(text: &str) -> Result<f64, String> {
 
 /// The program's command with the added commands.
 pub(super) fn augment(command: clap::Command) -> clap::Command {
-    command.mut_subcommands(|group| match group.get_name() {
-        GROUP => AddedCommand::augment_subcommands(group),
-        _ => group,
-    })
+    let key = KeyCommand::augment_subcommands(clap::Command::new(KEY))
+        .about("Make keys for encrypted archives")
+        .after_help("Example:\n  elysiactl key new backup.key > backup.pub")
+        .subcommand_required(true)
+        .arg_required_else_help(true);
+    command
+        .subcommand(key)
+        .mut_subcommands(|group| match group.get_name() {
+            GROUP => AddedCommand::augment_subcommands(group),
+            _ => group,
+        })
 }
 
 impl AddedCommand {
     /// The added command that the matches of the whole program name, if any.
     pub(super) fn of(matches: &ArgMatches) -> Result<Option<Self>, clap::Error> {
+        if let Some(key) = matches.subcommand_matches(KEY) {
+            return Ok(Some(AddedCommand::Key(KeyCommand::from_arg_matches(key)?)));
+        }
         let is_added = |it: &&ArgMatches| it.subcommand_name().is_some_and(Self::has_subcommand);
         let group = matches.subcommand_matches(GROUP).filter(is_added);
         group.map(Self::from_arg_matches).transpose()
@@ -88,6 +105,8 @@ impl AddedCommand {
                 args.exclude = values::expand_list(&args.exclude)?;
                 args.scope.expand()
             }
+            AddedCommand::Rekey(args) => args.scope.expand(),
+            AddedCommand::Key(_) => Ok(()),
         }
     }
 
@@ -103,6 +122,7 @@ impl AddedCommand {
                 };
                 Ok(Command::Col(ColCommand::Restore(restore.into())))
             }
+            AddedCommand::Rekey(_) | AddedCommand::Key(_) => Ok(Command::Health),
         }
     }
 }

@@ -11,7 +11,7 @@ const TEMPLATE: &str = "{about}{after-help}\n\n{usage-heading} {usage}\n\n{all-a
 const JOBS: [&str; 4] = ["backup", "restore", "copy", "clear"];
 
 /// Headings with their flags, in the order of the help.
-const GROUPS: [(&str, &str); 15] = [
+const GROUPS: [(&str, &str); 17] = [
     (
         "Selection",
         "from latest run at use-archive all exclude with-references tenant where ids property include-data schema-only skip-data \
@@ -20,6 +20,11 @@ const GROUPS: [(&str, &str); 15] = [
     (
         "Archive",
         "output format compress compression keep-last tag note cluster-label part-size group-readable",
+    ),
+    ("Differential archives", "differential full-every compare"),
+    (
+        "Encryption",
+        "encrypt-to passphrase-file decrypt-with index-key",
     ),
     (
         "Target",

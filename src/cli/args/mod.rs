@@ -14,6 +14,7 @@ mod environment;
 pub mod globals;
 mod help;
 pub mod job;
+pub(crate) mod keys;
 pub mod pages;
 pub mod restore;
 pub mod subset;

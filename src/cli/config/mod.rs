@@ -23,7 +23,9 @@ use std::path::{Path, PathBuf};
 use secrecy::SecretString;
 
 pub use key_scope::KeyScope;
+pub(crate) use profile::KeySettings;
 pub use request::{OfJob, Request};
+pub(crate) use resolve::keys;
 pub use resolve::{hooks, resolve};
 pub use show::{settings_rows, show};
 

@@ -11,7 +11,7 @@ use super::places::home;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::storage::read_small_text;
 
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 16] = [
     "url",
     "grpc_url",
     "api_key_file",
@@ -24,6 +24,10 @@ const KEYS: [&str; 12] = [
     "access",
     "protect",
     "hooks",
+    "encrypt_to",
+    "passphrase_file",
+    "decrypt_with",
+    "index_key",
 ];
 
 const HOOK_KEYS: [&str; 4] = ["on_success", "on_failure", "timeout", "ping_url"];
@@ -49,6 +53,15 @@ pub struct HookSettings {
     pub timeout: Option<Duration>,
     /// `ping_url`
     pub ping_url: Option<SecretString>,
+}
+
+/// The keys of archives, as the flags of the same names give them.
+#[derive(Clone, Default)]
+pub(crate) struct KeySettings {
+    pub encrypt_to: Vec<String>,
+    pub passphrase_file: Option<PathBuf>,
+    pub decrypt_with: Vec<PathBuf>,
+    pub index_key: Option<PathBuf>,
 }
 
 /// One profile. Relative paths start at the folder of config.toml, and `~/` at the home folder.
@@ -87,6 +100,18 @@ pub fn read(
     name: &str,
     environment: &Environment,
 ) -> Result<(Option<Profile>, Vec<String>)> {
+    let (found, names) = read_with_keys(path, name, environment)?;
+    Ok((found.map(|(profile, _)| profile), names))
+}
+
+/// A profile with the keys of its archives.
+type WholeProfile = (Profile, KeySettings);
+
+pub(super) fn read_with_keys(
+    path: &Path,
+    name: &str,
+    environment: &Environment,
+) -> Result<(Option<WholeProfile>, Vec<String>)> {
     let text = match read_small_text(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -110,7 +135,7 @@ struct File<'a> {
 }
 
 impl File<'_> {
-    fn profiles(&self, text: &str) -> Result<Vec<(String, Profile)>> {
+    fn profiles(&self, text: &str) -> Result<Vec<(String, WholeProfile)>> {
         // The parser's own message quotes the line, which may contain a secret.
         let table: Table = text.parse().map_err(|error: toml::de::Error| {
             let line = error.span().map_or(1, |span| {
@@ -141,7 +166,7 @@ impl File<'_> {
             .collect()
     }
 
-    fn profile(&self, name: &str, value: &Value) -> Result<Profile> {
+    fn profile(&self, name: &str, value: &Value) -> Result<WholeProfile> {
         let table = value
             .as_table()
             .ok_or_else(|| self.wrong_type(name, "a table"))?;
@@ -152,7 +177,7 @@ impl File<'_> {
             };
             return Err(self.wrong(format!("unknown key `{key}` in profile `{name}`"), hint));
         }
-        Ok(Profile {
+        let profile = Profile {
             url: self.text(table, "url")?,
             grpc_url: self.text(table, "grpc_url")?,
             api_key_file: self.file(table, "api_key_file")?,
@@ -165,7 +190,32 @@ impl File<'_> {
             access: self.access(table)?,
             protect: self.protect(table)?,
             hooks: self.hooks(table)?,
-        })
+        };
+        let with_absolute_file = |text: String| self.with_absolute_file(&text);
+        let absolute = |path: String| self.absolute(&path);
+        let keys = KeySettings {
+            encrypt_to: self
+                .texts(table, "encrypt_to")?
+                .map(with_absolute_file)
+                .collect(),
+            passphrase_file: self.file(table, "passphrase_file")?,
+            decrypt_with: self.texts(table, "decrypt_with")?.map(absolute).collect(),
+            index_key: self.file(table, "index_key")?,
+        };
+        Ok((profile, keys))
+    }
+
+    /// A string or a list of them.
+    fn texts(&self, table: &Table, key: &str) -> Result<std::vec::IntoIter<String>> {
+        let values = match table.get(key) {
+            None => &[],
+            Some(Value::Array(values)) => &values[..],
+            Some(value) => std::slice::from_ref(value),
+        };
+        let texts = values.iter().map(|it| it.as_str().map(str::to_owned));
+        let texts: Option<Vec<String>> = texts.collect();
+        let wrong = || self.wrong_type(key, "a string or a list of strings");
+        Ok(texts.ok_or_else(wrong)?.into_iter())
     }
 
     fn hooks(&self, table: &Table) -> Result<HookSettings> {
@@ -218,13 +268,13 @@ impl File<'_> {
             .as_table()
             .ok_or_else(|| self.wrong_type("headers", "a table of strings"))?;
         let pair = |(name, value): (&String, &Value)| match value.as_str() {
-            Some(value) => Ok((name.clone(), self.header_value(value))),
+            Some(value) => Ok((name.clone(), self.with_absolute_file(value))),
             None => Err(self.wrong_type("headers", "a table of strings")),
         };
         headers.iter().map(pair).collect()
     }
 
-    fn header_value(&self, value: &str) -> String {
+    fn with_absolute_file(&self, value: &str) -> String {
         match value.strip_prefix('@') {
             Some(path) => format!("@{}", self.absolute(path).display()),
             None => value.to_owned(),

@@ -1,7 +1,7 @@
 //! Collects the sources of the settings: the profile, the URL, and the settings of weaviate-cli.
 
 use super::address::Address;
-use super::profile::{self, HookSettings};
+use super::profile::{self, HookSettings, KeySettings};
 use super::request::{Chosen, Request};
 use super::sources::Sources;
 use super::weaviate_cli::{self, Fallback};
@@ -79,6 +79,16 @@ pub fn hooks(profile: Option<&str>, environment: &Environment) -> Option<HookSet
     let name = profile.unwrap_or(DEFAULT_PROFILE);
     let (profile, _) = profile::read(&path, name, environment).ok()?;
     profile.map(|profile| profile.hooks)
+}
+
+/// The keys of archives in the named profile, or in the default one.
+pub(crate) fn keys(profile: Option<&str>, environment: &Environment) -> Result<KeySettings> {
+    let Some(path) = places::config_file(environment) else {
+        return Ok(KeySettings::default());
+    };
+    let name = profile.unwrap_or(DEFAULT_PROFILE);
+    let (found, _) = profile::read_with_keys(&path, name, environment)?;
+    Ok(found.map(|(_, keys)| keys).unwrap_or_default())
 }
 
 fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {

@@ -1,19 +1,26 @@
 //! `col backup`.
 
-use crate::api::{BackupOptions, Limits, Request};
+use crate::api::{BackupOptions, Differential, Limits, Request};
 use crate::archive::Format;
 use crate::cli::args::backup::{BackupArgs, Compression, Format as FormatArg};
+use crate::cli::args::keys::{Compare, DifferentialFlags};
 use crate::cli::config::Purpose;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, ChosenCollections, choose};
 use crate::cli::run::{Done, Run, pipes};
 use crate::commands::request::AccessOptions;
 use crate::commands::{BlockedUntil, Inactive, Labels};
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::model::Selector;
 
 pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
+    let (differential, encrypt_to) = (differential(run.line.added()?), run.encrypt_to()?);
+    let args = &match (differential, &encrypt_to) {
+        (Some(_), _) => as_folder(args, "a differential archive")?,
+        (_, Some(_)) => as_folder(args, "an encrypted archive")?,
+        _ => args.clone(),
+    };
     let purpose = if args.block_writes {
         Purpose::Write
     } else {
@@ -58,6 +65,8 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
             .then_some(BlockedUntil::Read(args.block_writes_at_most)),
         delivery: args.is_piped().then(pipes::to_output),
         keep_last: args.keep_last,
+        differential,
+        encrypt_to: encrypt_to.clone(),
         ..BackupOptions::new(name, &destination)
     };
     let mut request = Request::backup(names.into_iter().map(options)).limits(Limits {
@@ -81,6 +90,35 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         done.archives.clear();
     }
     Ok(done)
+}
+
+fn differential(flags: DifferentialFlags) -> Option<Differential> {
+    flags.differential.then(|| Differential {
+        full_every: flags
+            .full_every
+            .unwrap_or(Differential::default().full_every),
+        compares_content: flags.compare == Some(Compare::Content),
+    })
+}
+
+/// The arguments with a folder as the default format; refuses a document.
+fn as_folder(args: &BackupArgs, what: &str) -> Result<BackupArgs> {
+    let hint = match args.format {
+        _ if args.is_piped() => "pass a folder with --output",
+        Some(FormatArg::Json) => "leave --format out, or pass --format jsonl or --format parquet",
+        format => {
+            let format = format.or(Some(FormatArg::Jsonl));
+            return Ok(BackupArgs {
+                format,
+                ..args.clone()
+            });
+        }
+    };
+    Err(
+        Error::new(Kind::Usage, format!("{what} is a folder, not a document"))
+            .with_kept("nothing was changed")
+            .with_hint(hint),
+    )
 }
 
 /// What `--activate-tenants` and `--skip-inactive` say.

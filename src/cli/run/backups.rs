@@ -13,6 +13,7 @@ use super::super::numbers;
 use super::super::render::render_table;
 use super::drill::{self, Drills, RequiredDrills};
 use super::{Done, GRACE, Run, runs};
+use crate::archive::Outline;
 use crate::commands::{
     self, Archived, CheckedCollection, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope,
     Session, Verdict, apart, minute,
@@ -53,7 +54,7 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     let from = destination(&args.scope.from)?;
     let scope = scope(&args.scope);
     let listing = apart(move || commands::list_archives(&session, &from, &scope)).await?;
-    let (mut archives, drills) = (listing.archives, Drills(listing.drills));
+    let (mut archives, drills) = (listing.archives.clone(), Drills(listing.drills.clone()));
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
     archives.retain(|archived| args.tags.is_empty() || is_tagged(archived));
     archives.retain(|it| {
@@ -63,7 +64,7 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     });
     if run.invocation.cli.output.json {
         for archived in &archives {
-            let mut members = members(archived);
+            let mut members = with_outline(members(archived), &listing.outline(archived));
             members["drill"] = drill::members(drills.of_archive(archived));
             run.screen.data_of("backup", String::new, members)?;
         }
@@ -83,10 +84,9 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     ]
     .concat();
     let rows = archives.iter().map(|it| {
-        let (cells, drill) = (
-            cells(it, it.status().name()),
-            [drill::cell(drills.of_archive(it))],
-        );
+        let mut cells = cells(it, it.status().name());
+        cells[3] = holds_with(it, &listing.outline(it));
+        let drill = [drill::cell(drills.of_archive(it))];
         [&cells, &drill[..drilled], &labels(it)[..columns]].concat()
     });
     run.screen.table(&render_table(&heading, rows, &NUMBERS))?;
@@ -127,6 +127,42 @@ fn holds(archived: &Archived) -> &str {
     }
 }
 
+/// Like [`holds`], with the features of the archive.
+fn holds_with(
+    archived: &Archived,
+    Outline {
+        features, changes, ..
+    }: &Outline,
+) -> String {
+    let changes = changes.map(|it| format!("+{} -{}", grouped(it.stored), grouped(it.deleted)));
+    let words = [
+        Some(holds(archived).to_owned()).filter(|it| changes.is_none() || it != "full"),
+        changes.map(|changes| format!("differential {changes}")),
+        features.is_base().then(|| "base".to_owned()),
+        features.encryption.as_ref().map(|_| "encrypted".to_owned()),
+    ];
+    Vec::from_iter(words.into_iter().flatten()).join(", ")
+}
+
+/// Adds the members of an archive of version 2.0.
+fn with_outline(
+    mut members: Value,
+    Outline {
+        features, changes, ..
+    }: &Outline,
+) -> Value {
+    if let Some((base, changes)) = features.base.as_ref().zip(*changes) {
+        members["differential"] = base.members(&changes);
+    }
+    if features.is_base() {
+        members["is_base"] = true.into();
+    }
+    if let Some(encryption) = &features.encryption {
+        members["encrypted_for"] = encryption.recipients.names().into();
+    }
+    members
+}
+
 fn members(archived: &Archived) -> Value {
     let (entry, status) = (&archived.entry, archived.status());
     let verified = archived.verification.as_ref().map(|it| it.time.to_string());
@@ -153,8 +189,14 @@ fn members(archived: &Archived) -> Value {
 async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
     let session = run.looking_session()?;
     let (from, id) = (destination(&args.from)?, args.id.clone());
-    let found = apart(move || commands::show_archive(&session, &from, &id));
-    let (archived, path) = found.await?;
+    let found = apart(move || {
+        let (archived, path) = commands::show_archive(&session, &from, &id)?;
+        Ok((commands::details_at(&path)?, archived, path))
+    });
+    let (details, archived, path) = found.await?;
+    let Outline {
+        features, changes, ..
+    } = &details.outline;
     let entry = &archived.entry;
     let mut plan = Plan::new(format!("archive {}", entry.id));
     plan.field("id", &entry.id)
@@ -181,9 +223,21 @@ async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
         .field("format", &entry.format)
         .field("compression", &entry.compression)
         .field("weaviate version", &entry.weaviate_version);
-    if let Value::Object(members) = members(&archived) {
+    if let Some((base, changes)) = features.base.as_ref().zip(*changes) {
+        plan.field("base", &base.name)
+            .number("stored objects", changes.stored)
+            .number("deleted objects", changes.deleted)
+            .field("saved", numbers::bytes(base.saved_bytes(&changes)));
+    }
+    if let Some(encryption) = &features.encryption {
+        plan.field("encrypted for", &encryption.recipients);
+    }
+    if let Value::Object(members) = with_outline(members(&archived), &details.outline) {
         plan.members = members;
         plan.member("archive", path.display().to_string());
+    }
+    if let Some(query) = &details.query {
+        plan.field("query", query);
     }
     run.print_plan("backup", &plan)?;
     Ok(Done::default())

@@ -1,13 +1,14 @@
 //! `col clear` and `col rm`.
 
 use crate::api::{ClearOptions, Limits, Request};
+use crate::archive::encryption::keyring;
 use crate::cli::args::collections::{ClearArgs, ClearMethod as MethodArg, RmArgs};
 use crate::cli::config::Purpose;
 use crate::cli::protect::refuse_protected;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{Done, Run};
 use crate::commands::{ClearInactive, ClearMethod, Unfinished};
-use crate::error::{Kind, Result};
+use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
 
 pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
@@ -16,6 +17,14 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
     let mut session = run.session(&args.tuning, &args.resume)?;
     run.look_first(&mut session, args.force || args.resume.resume);
     let backup_to = args.backup_folder()?;
+    let encrypt_to = backup_to.as_ref().map(|_| run.encrypt_to());
+    let encrypt_to = encrypt_to.transpose()?.flatten();
+    if encrypt_to.is_some() && !keyring::has_secrets() {
+        let message = "nothing is deleted on the strength of an archive that was never decrypted";
+        return Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was changed")
+            .with_hint("pass the private key with --decrypt-with"));
+    }
     let options = |name| ClearOptions {
         delete_schema: args.delete_schema,
         method: match args.method {
@@ -26,6 +35,7 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
         tenants: args.tenants.clone(),
         subset: args.objects.subset(),
         backup_to: backup_to.clone(),
+        encrypt_to: encrypt_to.clone(),
         inactive: inactive(args),
         with_new: args.with_new,
         block_writes: args.block_writes,

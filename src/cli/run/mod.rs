@@ -15,6 +15,7 @@ mod connect_job;
 mod drill;
 mod ends;
 mod jobs;
+mod keys;
 mod monitor;
 mod pipes;
 mod replicas;
@@ -39,6 +40,7 @@ use tokio::sync::Notify;
 
 use super::args::added_commands::AddedCommand;
 use super::args::job::{ResumeArgs, TuningArgs};
+use super::args::keys::KeyCommand;
 use super::args::{self, Command, CommandLine, Environment, Invocation, Refusal, env_file};
 use super::config::Purpose;
 use super::exit::ExitCode;
@@ -215,9 +217,12 @@ impl Run {
     }
 
     async fn command(&self) -> Result<Done> {
+        self.load_keys()?;
         if let Some(command) = &self.line.added_command {
             return match command {
                 AddedCommand::Drill(args) => drill::run(self, args).await,
+                AddedCommand::Rekey(args) => keys::rekey(self, args).await,
+                AddedCommand::Key(KeyCommand::New { file }) => keys::new_key(self, file),
             };
         }
         match &self.invocation.cli.command {

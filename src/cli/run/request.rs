@@ -4,6 +4,7 @@ use std::io::IsTerminal as _;
 use std::sync::Arc;
 
 use crate::api::{Limits, Outcomes, Question, Request, Risk, Runner};
+use crate::catalog::is_differential;
 use crate::cli::args::job::TuningArgs;
 use crate::cli::config::Purpose;
 use crate::cli::confirm::{Confirmer, Input, Policy as Answers};
@@ -16,7 +17,7 @@ use crate::cli::screen::{Screen, Slot};
 use crate::commands::question::Confirm;
 use crate::commands::request::{Access, Needs};
 use crate::commands::run::Caller;
-use crate::commands::{Running, Server, Servers, Session};
+use crate::commands::{Running, Server, Servers, Session, outline_at};
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
@@ -136,6 +137,15 @@ impl Run {
 
     /// Says what retention has deleted and what drills have found, and returns the result of the command.
     pub(super) fn done(&self, outcomes: Outcomes) -> Result<Done> {
+        for (name, outcome) in outcomes.finished() {
+            let path = outcome.archive.as_ref();
+            let path = path.filter(|it| is_differential(&it.to_string_lossy()));
+            if let Some((metrics, path)) = self.screen.metrics().zip(path)
+                && let Ok(outline) = outline_at(path)
+            {
+                metrics.made(name, &outline);
+            }
+        }
         for (plan, pruned) in &outcomes.pruned {
             self.show_needed(plan);
             self.show_pruned(pruned, plan.verdicts.len(), false)?;

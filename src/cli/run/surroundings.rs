@@ -24,6 +24,8 @@ use crate::journal::StateDir;
 const OF_CONNECTION: [&str; 4] = ["timeout", "transport", "wait_for_server", INSECURE];
 const INSECURE: &str = "insecure_skip_verify";
 const OF_LOG: [&str; 2] = ["log_file", "log_format"];
+/// Files with secrets. Only their paths are recorded.
+const OF_KEYS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key"];
 const PATHS: [&str; 2] = ["log_file", "metrics_file"];
 const HOOKS: [&str; 2] = ["on_success", "on_failure"];
 /// Its path is a secret.
@@ -64,11 +66,11 @@ impl Surroundings {
         let ids = of_tuning
             .chain(OF_CONNECTION)
             .chain(OF_LOG)
+            .chain(OF_KEYS)
             .filter(|id| *id != PING);
         let values = |id: &str| {
             let text = |value: OsString| {
-                let absolute = PATHS
-                    .contains(&id)
+                let absolute = (PATHS.contains(&id) || OF_KEYS.contains(&id))
                     .then(|| std::path::absolute(&value).ok());
                 absolute
                     .flatten()

@@ -3,8 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
+use crate::archive::encryption::{Recipients, keyring};
 use crate::catalog::RunRecord;
+use crate::commands::backups::outline_at;
 use crate::commands::backups::runs::Runs;
+use crate::commands::request::EncryptTo;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::AccessRules;
@@ -12,6 +15,7 @@ use crate::storage::Storage;
 use crate::storage::small_file::to_bytes;
 
 const FILE: &str = "access.json";
+const ENCRYPTED: &str = "access.json.age";
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -25,12 +29,30 @@ pub(in crate::commands) fn write(
     run: &mut RunRecord,
     storage: &dyn Storage,
     rules: &AccessRules,
+    encrypt_to: Option<&EncryptTo>,
 ) -> Result<()> {
     let document = Document {
         version: VERSION,
         access: rules,
     };
-    run.attach(storage, FILE, &to_bytes(&document)?)
+    let Some(EncryptTo { keys, .. }) = encrypt_to else {
+        return run.attach(storage, FILE, &to_bytes(&document)?);
+    };
+    let mut recipients = Recipients::of_new_passphrase();
+    if !keys.is_empty() {
+        // Whoever opens an archive of the run opens this, too, also after a rekey.
+        let mut keys = keys.clone();
+        for saved in run.collections.iter().filter_map(|it| it.archive.as_ref()) {
+            let outline = outline_at(&storage.path(&saved.file))?;
+            keys.extend(outline.features.encryption.map(|it| it.key));
+        }
+        recipients = Recipients::of_keys(&keys)?;
+    }
+    run.attach(
+        storage,
+        ENCRYPTED,
+        &recipients.encrypt(&to_bytes(&document)?)?,
+    )
 }
 
 /// The rules that belong to the newest of these archives: those of its run, or else of the last run before it that has
@@ -51,7 +73,13 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
     let before = runs.partition_point(|run| run.started <= header.started);
     runs.truncate(before.max(last_own.map_or(0, |at| at + 1)));
     for run in runs.iter().rev() {
-        let Some(bytes) = run.attachment(&**storage, FILE)? else {
+        let locked =
+            || keyring::locked().within(format_args!("the roles and users of run {}", run.id));
+        let bytes = match run.attachment(&**storage, ENCRYPTED)? {
+            Some(stored) => Some(keyring::open(&stored).ok_or_else(locked)?),
+            None => run.attachment(&**storage, FILE)?,
+        };
+        let Some(bytes) = bytes else {
             continue;
         };
         if !is_own(run) {

@@ -4,6 +4,7 @@
 //! answer or a signal arrives, the next run makes the comparison.
 
 use crate::archive::Archive;
+use crate::commands::backup::DECRYPTED;
 use crate::commands::backup::facts::BackupFacts;
 use crate::commands::backup::job::Backup;
 use crate::commands::diff::{Comparison, SinceBackup, another_life, verify_backup};
@@ -14,10 +15,10 @@ use crate::commands::verify::stage::Verification;
 use crate::commands::{obligations, reconcile};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::Verdict;
+use crate::job::{Job, Verdict};
 
 impl Backup<'_> {
-    pub(super) async fn verify(&self, facts: &BackupFacts) -> Result<Verification> {
+    pub(super) async fn verify(&self, job: &Job, facts: &BackupFacts) -> Result<Verification> {
         // Tenants are compared in their original states, and activated again as for the backup.
         obligations::settle_if_same(self.session, &self.folder, &self.client, &self.guard)
             .await
@@ -34,10 +35,26 @@ impl Backup<'_> {
         });
         let archive = match self.read_back(facts).await {
             Err(error) if is_damage(&error) => return Ok(damaged(&error)),
+            Err(error)
+                if error.kind() == Kind::Unauthorised && self.lineage.recipients.is_some() =>
+            {
+                let sentence = not_compared(error).to_string();
+                return Ok(Verification::finding(Verdict::Incomplete, sentence));
+            }
             archive => archive?,
         };
-        let comparison = self.compare(archive);
-        let made = stage::make(self.session, &self.folder, comparison).await;
+        if archive.is_encrypted() && archive.is_readable() {
+            self.folder.update_state(|state| DECRYPTED.set(state))?;
+        }
+        let made = if archive.is_readable() {
+            stage::make(self.session, &self.folder, self.compare(archive)).await
+        } else {
+            let comparison = async {
+                let since = self.since().await?;
+                self.compare_with_index(self.index(job)?, &since).await
+            };
+            self.session.stop.cuts_short(Box::pin(comparison)).await
+        };
         made.or_else(|error| match error.kind() {
             _ if error.is_transient() => Err(not_compared(error)),
             Kind::Difference => Ok(damaged(&error)),
@@ -54,7 +71,7 @@ impl Backup<'_> {
     async fn read_back(&self, facts: &BackupFacts) -> Result<Archive> {
         let (storage, name) = (self.storage.clone(), facts.created()?.archive.clone());
         let reading = tokio::task::spawn_blocking(move || {
-            let archive = Archive::open_in(storage, &name)?;
+            let archive = Archive::open_to_check_in(&storage, &name)?;
             archive.verify()?;
             Ok(archive)
         });
@@ -66,14 +83,19 @@ impl Backup<'_> {
         self.session.stop.cuts_short(read).await
     }
 
-    async fn compare(&self, archive: Archive) -> Result<Comparison> {
+    /// What explains differences.
+    async fn since(&self) -> Result<SinceBackup> {
         self.check_life().await?;
-        let since = SinceBackup {
+        Ok(SinceBackup {
             ids: self.selection.ids.clone(),
             is_filtered: !self.selection.filters.is_empty(),
             rejected: reconcile::read_rejected(&self.folder, 0)?,
             started: self.started_on_server()?,
-        };
+        })
+    }
+
+    async fn compare(&self, archive: Archive) -> Result<Comparison> {
+        let since = self.since().await?;
         let to_activate = TenantsToActivate {
             tenants: self.seen.to_activate.clone(),
             folder: self.folder.clone(),

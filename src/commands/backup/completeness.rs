@@ -33,7 +33,7 @@ impl Backup<'_> {
         let counted = self.client.count_in(name, &active).await?;
         let uncounted = UNCOUNTED.of(&self.folder.state()?)?.unwrap_or(0);
         let is_still = uncounted == 0 && facts.created()?.counted == counted;
-        self.judge_reading(is_still.then_some(counted), self.objects_read(job))?;
+        self.judge_reading(is_still.then_some(counted), self.objects_read(job)?)?;
         let at_start = self.definition_at_start()?;
         let now = self.request.subset.narrow(found.definition)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
@@ -73,7 +73,7 @@ impl Backup<'_> {
     pub(super) async fn compare_ids(&self, job: &Job, facts: &BackupFacts) -> Result<Compared> {
         let at_end = facts.at_end()?;
         let counts = [
-            self.objects_read(job),
+            self.objects_read(job)?,
             facts.created()?.counted,
             at_end.counted,
         ];
@@ -93,7 +93,6 @@ impl Backup<'_> {
         };
         let doing = &format!("compare ids of `{name}`, {why}");
         self.session.reporter.event(&Event::Stage { doing });
-        let archive = self.unfinished_archive(facts)?.sealed()?;
         // Over REST, to check what was read over gRPC independently. The counts show whether it is faster to request
         // single ids.
         let counts = match self.selection.ids.is_some() && self.seen.tenants.is_empty() {
@@ -108,9 +107,16 @@ impl Backup<'_> {
             started,
             is_filtered: !self.selection.filters.is_empty(),
         };
+        let compare = async || {
+            if self.lineage.is_version_2() {
+                let index = self.index(job)?;
+                return reconcile::compare_keys(&policy, &source(), index, &rejects, since).await;
+            }
+            let archive = self.unfinished_archive(facts)?.sealed()?;
+            reconcile::compare(&policy, &source(), &archive, &rejects, since).await
+        };
         if !is_open {
-            let (census, listed) =
-                reconcile::compare(&policy, &source(), &archive, &rejects, since).await?;
+            let (census, listed) = compare().await?;
             self.ask_for_another_reading(census.lost)?;
             let unlisted = self.unlisted(at_end.counted, listed).await?;
             return Ok(Compared { census, unlisted });
@@ -122,8 +128,7 @@ impl Backup<'_> {
         }
         loop {
             check.begin().await?;
-            let (census, _) =
-                reconcile::compare(&policy, &source(), &archive, &rejects, since).await?;
+            let (census, _) = compare().await?;
             if let ControlFlow::Break(assurance) = check.end().await? {
                 self.ask_for_another_reading(census.lost)?;
                 record.set(assurance.map(|it| {
@@ -143,9 +148,12 @@ impl Backup<'_> {
 
     /// The number of objects that were read in active tenants, selected or not. What earlier runs did not select is not
     /// known, so a resumed job compares the ids.
-    fn objects_read(&self, job: &Job) -> u64 {
+    fn objects_read(&self, job: &Job) -> Result<u64> {
+        if let Some(survey) = self.differences()? {
+            return Ok(survey.listed);
+        }
         let unselected = self.unselected.load(Ordering::Relaxed);
-        job.tally.accepted + job.tally.rejected - self.activated_objects(job) + unselected
+        Ok(job.tally.accepted + job.tally.rejected - self.activated_objects(job) + unselected)
     }
 
     /// The number of objects that the server counts but does not list. Not known for activated tenants, nor if only some
@@ -195,12 +203,17 @@ impl Backup<'_> {
     }
 
     /// The number of selected ids that were found in any tenant; `None` without ids or tenants.
-    pub(super) async fn distinct_ids(&self, facts: &BackupFacts) -> Result<Option<u64>> {
+    pub(super) async fn distinct_ids(&self, job: &Job, facts: &BackupFacts) -> Result<Option<u64>> {
         if self.request.subset.required_ids().is_none() || self.seen.tenants.is_empty() {
             return Ok(None);
         }
-        let archive = self.unfinished_archive(facts)?.sealed()?;
-        let mut ids = reconcile::ids(&self.session.context().policy, &archive.source()).await?;
+        let mut ids = if self.lineage.is_version_2() {
+            let entries = self.index(job)?;
+            entries.map(|it| Ok(it?.key.id)).collect::<Result<_>>()?
+        } else {
+            let archive = self.unfinished_archive(facts)?.sealed()?;
+            reconcile::ids(&self.session.context().policy, &archive.source()).await?
+        };
         let unreadable = reconcile::read_rejected(&self.folder, 0)?;
         ids.extend(unreadable.iter().map(|key| key.id));
         Ok(Some(ids.len() as u64))

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::commands::backup::lease;
+use crate::catalog::Reading;
 use crate::commands::backup::request::is_piped;
+use crate::commands::backup::{BASE, lease};
 use crate::commands::identity::check_address;
 use crate::commands::obligations;
 use crate::commands::server::Server;
@@ -24,6 +25,9 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     let storage = storage::open(Path::new(&identity.target), &hurried())?;
     if let Some(name) = ARCHIVE.of(state)? {
         Staging::of(&*storage, &name).discard()?;
+    }
+    if let Some(base) = BASE.of(state)? {
+        Reading::forget(&*storage, &base, &identity.key())?;
     }
     lease::remove(&storage, &identity.source, &state.job)?;
     folder.remove()

@@ -1,6 +1,8 @@
 //! Decides whether an unfinished backup continues, before the collection is inspected.
 
+use crate::catalog::is_differential;
 use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
+use crate::commands::backup::lineage::{Lineage, open_base};
 use crate::commands::backup::{BackupOperation, LACKING, lease};
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
@@ -20,7 +22,7 @@ impl BackupOperation<'_> {
     /// Sets the fate of the job, and undoes its temporary changes unless it still needs them.
     pub(super) async fn decide_on(&self, earlier: &mut Earlier) -> Result<()> {
         if earlier.continues()
-            && let Some(why) = self.why_outdated(&earlier.state)?
+            && let Some(why) = self.why_outdated(earlier)?
         {
             earlier.fate = Fate::Replaced(Some(why));
         }
@@ -53,7 +55,8 @@ impl BackupOperation<'_> {
         self.undo_changes(earlier, &same).await
     }
 
-    fn why_outdated(&self, state: &State) -> Result<Option<String>> {
+    fn why_outdated(&self, earlier: &Earlier) -> Result<Option<String>> {
+        let state = &earlier.state;
         if self.is_too_old(state)? {
             return Ok(Some(format!(
                 "job {} is too old to be resumed (--resume-within); the backup starts over",
@@ -65,6 +68,16 @@ impl BackupOperation<'_> {
                 "the journal of job {} is from an earlier release; the backup starts over",
                 state.job
             )));
+        }
+        if let Some(base) = Lineage::of(&earlier.folder)?
+            .base
+            .filter(|_| !is_published(state))
+            && ARCHIVE
+                .of(state)?
+                .is_some_and(|name| is_differential(&name))
+            && let Err(why) = open_base(&self.storage, &base)?
+        {
+            return Ok(Some(format!("{why}; the backup starts over")));
         }
         Ok(LACKING.of(state)?.map(|lost| {
             let lost = counted(lost, "existing object");

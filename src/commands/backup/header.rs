@@ -4,24 +4,34 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::archive::{Contents, Ending, Format, Header, SinkOptions, UnfinishedArchive};
+use crate::archive::encryption::Encryption;
+use crate::archive::{
+    Contents, Ending, Entries, Features, Format, Header, Opening, SinkOptions, UnfinishedArchive,
+};
+use crate::catalog::twin_of;
 use crate::commands::backup::completeness::{notes, unlisted_objects};
 use crate::commands::backup::facts::{BackupFacts, Created};
-use crate::commands::backup::job::Backup;
+use crate::commands::backup::job::{Backup, SEALED_STATE};
+use crate::commands::backup::lineage::{open_base, workspace};
 use crate::commands::backup::stream::Stream;
-use crate::commands::backup::{CLUSTER, SERVER_VERSION};
+use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, SERVER_VERSION};
 use crate::commands::identity::replicas;
 use crate::commands::reconcile::Census;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
-use crate::engine;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::format::Codec;
 use crate::job::{Job, Verdict};
 use crate::model::{CollectionName, Definition};
+use crate::storage::small_file::to_bytes;
+use crate::storage::{Local, Storage as _};
 use crate::weaviate::TenantState;
+use crate::{disk, engine};
 
 /// Far more archives than one collection can get within a second.
 const MOST_IN_A_SECOND: u32 = 10_000;
+
+/// The file in the workspace with the start of the archive.
+const OPENING: &str = "opening";
 
 impl Backup<'_> {
     /// The name contains the second in which the backup started; if it is taken, a number is added.
@@ -33,12 +43,18 @@ impl Backup<'_> {
             Some(_) => (Format::Jsonl, Codec::Zstd),
             None => (self.request.format, self.request.codec),
         };
-        let draft = UnfinishedArchive::new(self.storage.clone(), header, format, codec);
+        let draft = match self.lineage.is_version_2() {
+            true => self.of_opening(self.opening(&header)?)?,
+            false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
+        };
         for number in 1..=MOST_IN_A_SECOND {
             let draft = draft.clone().numbered(number);
             // An earlier try may have chosen this name and created the archive.
             let is_free = match ARCHIVE.of(&state)? {
                 Some(chosen) => chosen == draft.name(),
+                None if self.lineage.series.is_some() => {
+                    !draft.is_taken()? && !self.storage.exists(&twin_of(draft.name()))?
+                }
                 None => !draft.is_taken()?,
             };
             if is_free {
@@ -51,6 +67,40 @@ impl Backup<'_> {
             path.display()
         );
         Err(Error::new(Kind::Mismatch, message).with_hint("choose another folder"))
+    }
+
+    /// How an archive of version 2.0 begins. It is made once for a job.
+    fn opening(&self, header: &Header) -> Result<Opening> {
+        let (workspace, lineage) = (workspace(&self.folder), &self.lineage);
+        if let Some(opening) = workspace.load(OPENING)? {
+            return Ok(opening);
+        }
+        let index_key = self.request.encrypt_to.as_ref();
+        let index_key = index_key.and_then(|it| it.index_key.clone());
+        let keys = lineage.recipients.clone();
+        let keys = keys.map(|it| Encryption::new(it, index_key)).transpose()?;
+        let (encryption, key_file) = keys.unzip();
+        let features = Features {
+            series: lineage.series.clone(),
+            base: self.differences()?.and(lineage.base.clone()),
+            encryption,
+        };
+        let spelling = (self.request.format.name(), self.request.codec);
+        let mut opening = Opening::new(header, spelling, features, Vec::from_iter(key_file))?;
+        opening.read_after = self.started_on_server()?;
+        workspace.save(OPENING, &opening)?;
+        Ok(opening)
+    }
+
+    fn of_opening(&self, opening: Opening) -> Result<UnfinishedArchive> {
+        let workspace = Some(workspace(&self.folder));
+        UnfinishedArchive::of_opening(self.storage.clone(), opening, workspace)
+    }
+
+    /// The keys, times and hashes of everything that an archive of version 2.0 restores.
+    pub(super) fn index(&self, job: &Job) -> Result<Entries> {
+        let is_differential = self.differences()?.is_some();
+        workspace(&self.folder).state(&job.receipts_in_order(), is_differential)
     }
 
     /// The definition at the start of the job.
@@ -102,13 +152,21 @@ impl Backup<'_> {
 
     pub(super) fn unfinished_archive(&self, facts: &BackupFacts) -> Result<UnfinishedArchive> {
         let created = facts.created()?;
+        if self.lineage.is_version_2() {
+            let opening = workspace(&self.folder).require(OPENING)?;
+            return self.of_opening(opening)?.found_as(&created.archive);
+        }
         UnfinishedArchive::resume(self.storage.clone(), &created.archive, &created.header)
     }
 
     pub(super) fn create_archive(&self) -> Result<Created> {
         let archive = self.new_archive()?;
+        let opening: Option<Opening> = workspace(&self.folder).load(OPENING)?;
         // Recorded before the file is created, so that a cancelled job can delete it.
         self.folder.update_state(|state| {
+            if let Some(encryption) = opening.and_then(|it| it.features.encryption) {
+                ARCHIVE_KEY.set(state, &encryption.key);
+            }
             ARCHIVE.set(state, &archive.name().to_owned());
             state.archives = vec![archive.path().display().to_string()];
         })?;
@@ -157,13 +215,17 @@ impl Backup<'_> {
         })
     }
 
-    /// Writes the trailer. Before the ids are compared, `census` is `None`.
+    /// Writes the trailer. Before the ids are compared, `census` is `None`; version 2.0 is sealed only after that.
     pub(super) fn seal(
         &self,
         job: &Job,
         facts: &BackupFacts,
         census: Option<Census>,
     ) -> Result<()> {
+        if census.is_none() && self.lineage.is_version_2() {
+            return Ok(());
+        }
+        self.check_base()?;
         let ending = self.ending(job, facts, census)?;
         let with_digest = self.sink_options().with_digest;
         let archive = self.unfinished_archive(facts)?;
@@ -178,6 +240,37 @@ impl Backup<'_> {
         };
         archive.seal(&receipts, &ending, with_digest)?;
         Ok(())
+    }
+
+    /// A differential is of no use without its base.
+    fn check_base(&self) -> Result<()> {
+        let Some(base) = self.differences()?.and(self.lineage.base.as_ref()) else {
+            return Ok(());
+        };
+        open_base(&self.storage, base)?.map(drop).map_err(|why| {
+            Error::new(Kind::Exhausted, why)
+                .with_kept("no archive was made")
+                .with_hint("the next run starts over")
+        })
+    }
+
+    /// Keeps what the job needs of a sealed archive of version 2.0 after its workspace is gone.
+    fn keep_from_workspace(&self) -> Result<()> {
+        let workspace = workspace(&self.folder);
+        let mut state = workspace.sealed_state()?;
+        state.integrity.frames.clear();
+        self.folder.save(SEALED_STATE, &to_bytes(&state)?)?;
+        let (index, kept) = (
+            workspace.index_copy(),
+            self.lineage.index_copy(self.session, &*self.storage)?,
+        );
+        if !index.exists() || !state.is_complete() {
+            return Ok(());
+        }
+        // Not synced: without the copy, the next backup is a full one.
+        Local::at(&kept).remove("")?;
+        let moved = disk::make_folders(&kept).and_then(|()| std::fs::rename(&index, &kept));
+        moved.doing(|| format!("cannot keep the index in `{}`", kept.display()))
     }
 
     /// The document for the reader, if the request has one. `header` is that of the local archive.
@@ -211,6 +304,9 @@ impl Backup<'_> {
         // Whoever took over may be deleting the archive.
         if self.lease.is_lost() {
             return Err(self.lease.lost());
+        }
+        if self.lineage.is_version_2() {
+            self.keep_from_workspace()?;
         }
         self.unfinished_archive(facts)?.publish()?;
         let published = self.folder.update_state(|state| PUBLISHED.set(state));

@@ -3,10 +3,12 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
-use crate::archive::{Archive, Selection};
+use crate::archive::{Archive, Outline, Selection, Trailer};
 use crate::commands::backup::lease::{self, Lease};
+use crate::commands::backup::lineage::Lineage;
+use crate::commands::backup::request::put_paper;
 use crate::commands::backup::stream::Stream;
-use crate::commands::backup::{BackupOptions, archive_name};
+use crate::commands::backup::{BackupOptions, DECRYPTED, archive_name};
 use crate::commands::backups::record;
 use crate::commands::identity::Guard;
 use crate::commands::obligations;
@@ -14,7 +16,7 @@ use crate::commands::session::report;
 use crate::commands::session::report::Account;
 use crate::commands::session::{Session, is_published};
 use crate::commands::source::SourceState;
-use crate::commands::tenants::activation::ActivatingSource;
+use crate::commands::tenants::activation::{ActivatingSource, OfCollection};
 use crate::commands::verify::stage;
 use crate::error::{IoContext, Kind, Result};
 use crate::job::{Summary, Verdict};
@@ -23,11 +25,15 @@ use crate::model::Tenant;
 use crate::storage::Storage;
 use crate::weaviate::{Client, CollectionSource, ReadPlan};
 
+/// The file in the job's folder with the table of contents of an archive of version 2.0, without its frames.
+pub(super) const SEALED_STATE: &str = "contents.json";
+
 pub(super) struct Backup<'a> {
     pub(super) session: &'a Session,
     pub(super) request: BackupOptions,
     pub(super) client: Arc<Client>,
     pub(super) seen: SourceState,
+    pub(super) lineage: Lineage,
     pub(super) selection: Selection,
     /// The number of objects in active tenants that this run read and that are not selected.
     pub(super) unselected: Arc<AtomicU64>,
@@ -92,27 +98,31 @@ impl FinishedBackup<'_> {
     /// archives do not match them.
     fn put_papers_beside(&self) -> Result<()> {
         let name = archive_name(self.folder)?;
+        let state = self.folder.state()?;
+        let put =
+            |what, bytes: &[u8]| put_paper(self.storage.as_ref(), &state, (&name, what), bytes);
         if let Some(report) = self.folder.report()? {
-            let key = format!(".{name}.report.json");
-            self.storage.put(&key, report.as_bytes())?;
+            put("report.json", report.as_bytes())?;
         }
         let path = self.folder.path().join("rejects.jsonl");
         let rejects = std::fs::read(&path).doing(|| format!("cannot read `{}`", path.display()))?;
         if rejects.is_empty() {
             return Ok(());
         }
-        self.storage
-            .put(&format!(".{name}.rejects.jsonl"), &rejects)
+        put("rejects.jsonl", &rejects).map(drop)
     }
 
     /// Adds the archive to the catalogue, and its verification to the files beside it. The backup is complete without
     /// either.
     fn record(&self, summary: &Summary) -> Result<()> {
-        let is_verified = stage::WANTED.is_in(&self.folder.state()?);
+        let state = self.folder.state()?;
+        let (is_verified, is_decrypted) = (stage::WANTED.is_in(&state), DECRYPTED.is_in(&state));
         let name = archive_name(self.folder)?;
-        let recorded = Archive::open_in(self.storage.clone(), &name).and_then(|archive| {
+        let recorded = open_without_key(self.storage, &name).and_then(|archive| {
             match summary.verdict {
-                Verdict::Complete if is_verified => record::verified(&archive, true)?,
+                Verdict::Complete if is_verified => {
+                    record::verified_with(&archive, true, is_decrypted)?
+                }
                 Verdict::Different if is_verified => record::differs(&archive)?,
                 _ => {}
             }
@@ -129,7 +139,7 @@ impl FinishedBackup<'_> {
     fn complete_report(&self, summary: &Summary) -> Result<()> {
         stage::complete_report(self.folder)?;
         let name = archive_name(self.folder)?;
-        let archive = match Archive::open_in(self.storage.clone(), &name) {
+        let archive = match open_without_key(self.storage, &name) {
             // The verification has already reported that the archive cannot be opened.
             Err(_) if summary.verdict == Verdict::Different => return Ok(()),
             archive => archive?,
@@ -138,6 +148,15 @@ impl FinishedBackup<'_> {
         let mut account = Account::of(&archive, &all, summary.notes.clone());
         if let Some((trailer, seal)) = self.stream.and_then(|stream| stream.sealed.get()) {
             (account.trailer, account.seal) = (Some(trailer), seal);
+        }
+        let sealed = self.folder.text(SEALED_STATE)?;
+        let sealed: Option<Trailer> = sealed.and_then(|text| serde_json::from_str(&text).ok());
+        account.trailer = sealed.as_ref().or(account.trailer);
+        let Outline {
+            features, changes, ..
+        } = archive.outline();
+        if let Some((base, changes)) = features.base.zip(changes) {
+            report::add_to_report(self.folder, "differential", base.members(&changes))?;
         }
         report::complete(self.folder, &account)
     }
@@ -151,21 +170,34 @@ impl Backup<'_> {
         plan: ReadPlan,
         counts: &[(Tenant, u64)],
     ) -> ActivatingSource {
-        let name = self.request.collection.clone();
-        let (client, to_activate) = (self.client.clone(), &self.seen.to_activate);
-        let source = CollectionSource::new(client.clone(), name.clone(), tenants.clone(), plan)
-            .counted(counts.iter().cloned())
-            .only(self.selection.clone());
-        let guard = Some(self.guard.clone());
+        let source = self.collection_source(tenants.clone(), plan);
+        self.activating(source.counted(counts.iter().cloned()), &tenants)
+    }
+
+    /// The selected part of these tenants, which must be active when they are read.
+    pub(super) fn collection_source(
+        &self,
+        tenants: Vec<Tenant>,
+        plan: ReadPlan,
+    ) -> CollectionSource {
+        let (client, name) = (self.client.clone(), self.request.collection.clone());
+        CollectionSource::new(client, name, tenants, plan).only(self.selection.clone())
+    }
+
+    pub(super) fn activating<S: OfCollection>(
+        &self,
+        source: S,
+        tenants: &[Tenant],
+    ) -> ActivatingSource<S> {
         ActivatingSource::new(
             source,
-            client,
+            self.client.clone(),
             self.folder.clone(),
-            name,
-            &tenants,
-            to_activate,
+            self.request.collection.clone(),
+            tenants,
+            &self.seen.to_activate,
         )
-        .guarded(guard)
+        .guarded(Some(self.guard.clone()))
     }
 
     /// Deactivates tenants again, whether the job succeeded or not. What fails now stays recorded for the next run or
@@ -174,4 +206,10 @@ impl Backup<'_> {
         let ends = (&*self.folder, &*self.client);
         obligations::settle_after(outcome, self.session, ends, &self.guard).await
     }
+}
+
+/// One of our archives, as far as it needs no key.
+fn open_without_key(storage: &Arc<dyn Storage>, name: &str) -> Result<Archive> {
+    let found = Archive::find_ours(storage, name)?;
+    found.map_or_else(|| Archive::open_in(storage.clone(), name), Ok)
 }

@@ -1,26 +1,31 @@
 //! `col backup`: writes a collection to an archive.
 
 mod blocked_writes;
+mod by_index;
 mod comparison;
 mod completeness;
+mod differential;
 mod discard;
 mod earlier;
 mod facts;
 mod header;
 mod job;
 mod lease;
+mod lineage;
 mod next_backup;
 mod plan;
 mod replicas;
 mod request;
 mod stream;
 mod verb;
+mod versions;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use super::backups::reading::ArchivesInUse;
 use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
 use super::identity::{Guard, check_address, warn_of_unfinished_writers};
 use super::lookup::{self, LiveCollection};
@@ -41,6 +46,7 @@ use discard::discard;
 pub(super) use job::complete_if_killed;
 use job::{Backup, FinishedBackup};
 use lease::{Lease, LeaseRequest};
+use lineage::{Lineage, Origin};
 pub(super) use next_backup::{Follow, is_recent};
 use plan::{describe_size, plan};
 pub use request::put_beside_archive;
@@ -54,6 +60,13 @@ const READ_AGAIN: Flag = Flag::named("read again");
 const CLUSTER: Note<String> = Note::named("cluster");
 /// The server's version.
 const SERVER_VERSION: Note<String> = Note::named("version");
+
+/// The public key of an encrypted archive.
+const ARCHIVE_KEY: Note<String> = Note::named("archive key");
+/// Set if the verification has decrypted the archive.
+const DECRYPTED: Flag = Flag::named("decrypted");
+/// The name of the base of a differential. A prune keeps every archive that an unfinished job names.
+const BASE: Note<String> = Note::named("base");
 
 /// The value of `--keep-last`.
 const KEEP_LAST: Note<NonZeroU32> = Note::named("keep last");
@@ -159,6 +172,7 @@ struct BackupPlan {
     selection: Selection,
     /// True if the job replaces one that missed some objects.
     reads_again: bool,
+    lineage: Lineage,
 }
 
 impl Operation for BackupOperation<'_> {
@@ -186,8 +200,21 @@ impl Operation for BackupOperation<'_> {
             activated = earlier.activated(&request.collection)?;
             reads_again = self.is_read_again(earlier)?;
         }
+        let seen = SourceState::look(session, client, &found, request.reads(), &activated).await?;
+        let lineage = match earlier.filter(|it| it.continues() && !session.is_dry_run) {
+            Some(earlier) => Lineage::of(&earlier.folder)?,
+            None => {
+                let origin = Origin {
+                    cluster: request.labels.cluster_at(client.address()),
+                    shards: &seen.incarnation.shards,
+                    reads_again,
+                };
+                Lineage::decide(session, (request, &self.storage), &origin)?
+            }
+        };
         Ok(BackupPlan {
-            seen: SourceState::look(session, client, &found, request.reads(), &activated).await?,
+            seen,
+            lineage,
             found: LiveCollection {
                 definition: request.subset.narrow(found.definition)?,
                 ..found
@@ -212,6 +239,7 @@ impl Operation for BackupOperation<'_> {
             selected = seen.count_selected(session, collection, selection).await?;
         }
         let mut plan = plan(request, client, found, (seen, selected));
+        planned.lineage.describe(&mut plan);
         blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
             .await?;
         let (name, fate) = (&request.collection, "named in the archive");
@@ -227,6 +255,7 @@ impl Operation for BackupOperation<'_> {
         let BackupPlan { found, seen, .. } = planned;
         plan::warn_of_missing_targets(session, client, &found.definition).await?;
         let mut plan = plan(request, client, found, (seen, None));
+        planned.lineage.describe(&mut plan);
         blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
             .await?;
         session.show_plan(&plan);
@@ -281,6 +310,7 @@ impl Operation for BackupOperation<'_> {
             found,
             seen,
             reads_again,
+            lineage,
             ..
         } = &*plan;
         let marks = seen
@@ -288,6 +318,7 @@ impl Operation for BackupOperation<'_> {
             .await?;
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
+            lineage.save(folder)?;
             // Every run must create the same header, even if the server's answers change.
             folder.save_definition(found.definition.text())
         };
@@ -297,6 +328,9 @@ impl Operation for BackupOperation<'_> {
             request::note_wishes(request, state);
             if *reads_again {
                 READ_AGAIN.set(state);
+            }
+            if let Some(base) = &lineage.base {
+                BASE.set(state, &base.name);
             }
             let total = if request.schema_only { 0 } else { seen.count };
             // The number of selected objects and of those in inactive tenants is unknown.
@@ -319,7 +353,10 @@ impl Operation for BackupOperation<'_> {
         let (client, name) = (self.client.clone(), request.collection.clone());
         let guard = Guard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
         guard.trust()?;
+        let base = plan.lineage.base.iter().map(|base| base.name.as_str());
+        let mut in_use = ArchivesInUse::of_backup(&self.identity, storage, base);
         let verb = Backup {
+            lineage: plan.lineage,
             guard: Arc::new(guard),
             storage: storage.clone(),
             lease,
@@ -337,6 +374,7 @@ impl Operation for BackupOperation<'_> {
         let outcome = session
             .run(&verb, claimed, request.collection.as_str())
             .await;
+        in_use.is_kept = outcome.is_err();
         verb.put_tenants_back(&outcome).await?;
         if let Ok(summary) = &outcome {
             let finished = FinishedBackup {

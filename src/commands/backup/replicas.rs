@@ -6,7 +6,7 @@ use crate::commands::assurance::{Record, list_until_settled};
 use crate::commands::backup::job::Backup;
 use crate::commands::obligations::blocked_writes::is_block;
 use crate::error::Result;
-use crate::job::{Job, Verdict};
+use crate::job::Verdict;
 use crate::journal::Note;
 use crate::model::Tenant;
 use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
@@ -40,12 +40,17 @@ impl Backup<'_> {
         list_until_settled(self.session, client, name, active, &source).await
     }
 
-    /// Call it before this run reads its first page.
-    pub(super) fn begin_reading(&self, job: &Job) -> Result<()> {
+    /// Call it before this run reads its first page. `is_first` if nothing that earlier runs have read counts.
+    pub(super) fn begin_reading(&self, is_first: bool) -> Result<()> {
+        self.client.clear_evidence(&self.request.collection);
+        self.note_checks(is_first)
+    }
+
+    /// Records whether this run compares its pages with other replicas.
+    pub(super) fn note_checks(&self, is_first: bool) -> Result<()> {
         let name = &self.request.collection;
-        self.client.clear_evidence(name);
         let is_checked = self.client.checks_replicas(name);
-        if self.client.replication(name).is_some() && (job.receipts.is_empty() || !is_checked) {
+        if self.client.replication(name).is_some() && (is_first || !is_checked) {
             self.folder
                 .update_state(|state| CHECKED.set(state, &is_checked))?;
         }

@@ -4,15 +4,17 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use crate::archive::Options;
+use crate::archive::encryption::{ENDING, encrypt_for};
+use crate::catalog::REPEATED;
 use crate::commands::backup::blocked_writes::{limit_of, note_limit};
-use crate::commands::backup::{BackupOptions, BlockedUntil, KEEP_LAST};
+use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, BlockedUntil, KEEP_LAST};
 use crate::commands::lookup;
-use crate::commands::request::Labels;
+use crate::commands::request::{EncryptTo, Labels};
 use crate::commands::verify::stage;
 use crate::error::Result;
 use crate::job::{Identity, JobKind};
 use crate::journal::State;
-use crate::storage;
+use crate::storage::{self, Storage};
 
 /// The setting of an archive that the group may read.
 const READERS: &str = "readers";
@@ -22,6 +24,9 @@ const WRITES: &str = "writes";
 
 /// The setting of a backup to a pipe.
 const OUTPUT: &str = "output";
+
+const DIFFERENTIAL: &str = "differential";
+const ENCRYPTION: &str = "encrypted for";
 
 const TAGS: &str = "tags";
 const NOTE: &str = "note";
@@ -50,6 +55,12 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
             .chain(request.delivery.as_ref().map(|_| piped))
             .chain(request.block_writes.map(|_| blocked))
             .chain(request.labels.settings())
+            .chain(
+                request
+                    .differential
+                    .map(|_| (DIFFERENTIAL.to_owned(), "yes".to_owned())),
+            )
+            .chain(request.encrypt_to.iter().map(EncryptTo::setting))
             .collect(),
         ..Identity::of(JobKind::Backup, request.collection.as_str(), &destination)
     };
@@ -77,9 +88,40 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
     if !storage.exists(name)? && !storage.is_folder(name)? {
         return Ok(None);
     }
-    let key = format!(".{name}.{what}");
-    storage.put(&key, bytes)?;
-    Ok(Some(storage.path(&key)))
+    put_paper(&*storage, state, (name, what), bytes).map(Some)
+}
+
+/// Writes a hidden file beside an archive, and returns its path. It is encrypted if the archive is, unless it is a mere mark.
+pub(super) fn put_paper(
+    storage: &dyn Storage,
+    state: &State,
+    (archive, what): (&str, &str),
+    bytes: &[u8],
+) -> Result<PathBuf> {
+    let mut name = format!(".{archive}.{what}");
+    match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED) {
+        Some(key) => {
+            name += ENDING;
+            storage.put(&name, &encrypt_for(&[key], bytes)?)?;
+        }
+        None => storage.put(&name, bytes)?,
+    }
+    Ok(storage.path(&name))
+}
+
+impl EncryptTo {
+    /// The setting in a job's identity.
+    fn setting(&self) -> (String, String) {
+        let who = match self.keys.is_empty() {
+            true => "a passphrase".to_owned(),
+            false => self.keys.join(COMMA),
+        };
+        let index = self
+            .index_key
+            .iter()
+            .map(|key| format!(", the index also for {key}"));
+        (ENCRYPTION.to_owned(), who + &index.collect::<String>())
+    }
 }
 
 /// Records what is to happen after the backup, whichever run finishes it.

@@ -9,7 +9,7 @@ use crate::commands::verify::stage;
 use crate::count::counted;
 use crate::engine::{Ends, Verb};
 use crate::error::Result;
-use crate::job::{Job, Pass, Summary, Verdict};
+use crate::job::{Job, Pass, Summary, Tally, Verdict};
 use crate::model::Tenant;
 
 impl Verb for Backup<'_> {
@@ -47,6 +47,7 @@ impl Verb for Backup<'_> {
                         .await?;
                 }
                 self.block_writes().await?;
+                Box::pin(self.survey()).await?;
                 let mut created = self.create_archive()?;
                 if self.request.block_writes.is_some() {
                     // Applications may have written until a moment ago.
@@ -60,11 +61,11 @@ impl Verb for Backup<'_> {
             Stage::Seal => self.seal(job, &facts, None)?,
             Stage::Compare => {
                 facts.compare(self.compare_ids(job, &facts).await?);
-                facts.distinct_ids = self.distinct_ids(&facts).await?;
+                facts.distinct_ids = self.distinct_ids(job, &facts).await?;
             }
             Stage::SealAgain => self.seal(job, &facts, Some(facts.compared()?.census))?,
             Stage::Publish => self.publish(&facts)?,
-            Stage::Verify => facts.verify(self.verify(&facts).await?),
+            Stage::Verify => facts.verify(self.verify(job, &facts).await?),
             Stage::Deliver => self.deliver(job, &facts).await?,
         }
         Ok(facts)
@@ -74,7 +75,14 @@ impl Verb for Backup<'_> {
         replicas::keep(self.session, &self.client, &self.folder)?;
         // Another run may have created the archive.
         self.block_writes().await?;
-        self.begin_reading(job)?;
+        if let Some(survey) = self.differences()? {
+            self.note_checks(false)?;
+            let unfinished = self.unfinished_archive(facts)?;
+            let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
+            let source = self.watching_block(self.wanted_objects()?);
+            return Ok(Ends::new(source, sink).expecting(Some(survey.wanted)));
+        }
+        self.begin_reading(job.receipts.is_empty())?;
         let tenants = if !self.request.schema_only {
             self.seen.chosen.clone()
         } else {
@@ -107,15 +115,17 @@ impl Verb for Backup<'_> {
                 counted(self.seen.skipped.len() as u64, "inactive tenant")
             ));
         }
-        notes.extend(self.request.subset.sentences(job.tally.accepted));
+        let whole = Tally {
+            accepted: job.tally.accepted + self.differences()?.map_or(0, |it| it.unchanged),
+            ..job.tally
+        };
+        notes.extend(self.request.subset.sentences(whole.accepted));
 
         let left_out: Vec<String> = [
             unlisted_objects(compared),
             self.missing_proof()?,
             self.offloaded(),
-            self.request
-                .subset
-                .missing_ids(job.tally, facts.distinct_ids),
+            self.request.subset.missing_ids(whole, facts.distinct_ids),
         ]
         .into_iter()
         .flatten()
@@ -137,6 +147,7 @@ impl Verb for Backup<'_> {
             notes.extend(found.findings.iter().cloned());
             verdict = verdict.max(found.verdict);
         }
+        notes.extend(self.sentence_about_base(job)?);
         Ok(Summary {
             verdict,
             tally: job.tally,

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::archive::short_name;
+use crate::archive::{Archive, Outline, short_name};
 use crate::catalog::{self, DrillMark, Entry, Verification};
-use crate::commands::backups::archived::{Archived, stamp, stamp_of};
+use crate::commands::backups::archived::{Archived, Status, entry, stamp, stamp_of};
 use crate::commands::backups::{Scope, open};
 use crate::commands::session::Session;
 use crate::count::some_of;
@@ -32,34 +32,63 @@ pub struct Listing {
     pub(super) names: BTreeMap<String, u64>,
     /// The drills, oldest first. Only [`list_archives`] reads them.
     pub(crate) drills: Vec<DrillMark>,
+    /// Also those of archives that were narrowed out.
+    pub(super) outlines: Outlines,
+    /// The differentials whose base is missing or damaged, each with a warning.
+    orphans: Vec<String>,
 }
+
+/// The outlines of the archives of version 2.0, by their names.
+pub(super) type Outlines = BTreeMap<String, Outline>;
 
 impl Listing {
     /// Opens every archive at the destination.
     pub(super) fn read(storage: &Arc<dyn Storage>) -> Result<Self> {
-        Listing::with(storage, &[])
+        Listing::with(storage, &[], |_| true)
     }
 
-    /// Opens the archives that are not among the `known` ones.
-    fn with(storage: &Arc<dyn Storage>, known: &[Entry]) -> Result<Self> {
+    /// Opens the archives that have the names which backups of this collection give.
+    pub(in crate::commands) fn of_collection(
+        storage: &Arc<dyn Storage>,
+        collection: &str,
+    ) -> Result<Self> {
+        let start = short_name(collection);
+        let is_wanted = |name: &str| {
+            let rest = name.strip_prefix(&start).unwrap_or_default();
+            rest.starts_with("_full_") || rest.starts_with("_diff_")
+        };
+        let mut listing = Listing::with(storage, &catalog::cached(&**storage)?, is_wanted)?;
+        listing
+            .archives
+            .retain(|it| it.entry.collection == collection);
+        Ok(listing)
+    }
+
+    /// Opens the archives with wanted names that are not among the `known` ones.
+    pub(super) fn with(
+        storage: &Arc<dyn Storage>,
+        known: &[Entry],
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Self> {
         let names: BTreeMap<String, u64> = storage.list("")?.into_iter().collect();
         let shown: Vec<(&str, u64)> = names
             .iter()
-            .filter(|(name, _)| !name.starts_with('.'))
+            .filter(|(name, _)| !name.starts_with('.') && is_wanted(name))
             .map(|(name, length)| (name.as_str(), *length))
             .collect();
         let known: BTreeMap<&str, &Entry> = known.iter().map(|it| (it.file.as_str(), it)).collect();
         let is_deleted: BTreeSet<String> = catalog::leftovers(names.keys().map(String::as_str))
             .into_iter()
             .collect();
-        let look = |(name, length): (&str, u64)| -> Result<Option<Archived>> {
+        let look = |(name, length): (&str, u64)| -> Result<Option<(Archived, Outline)>> {
             let known = known.get(name).filter(|entry| is_as_known(entry, length));
             let entry = match known.filter(|_| !is_deleted.contains(name)) {
-                Some(entry) => Some((*entry).clone()),
-                None => Archived::open(storage, name)?,
+                Some(entry) => Some(((*entry).clone(), Outline::default())),
+                None => Archive::find_ours(storage, name)?.map(|it| (entry(&it), it.outline())),
             };
-            let Some(entry) = entry else {
-                let was_finished = names.contains_key(&Staging::of(&**storage, name).report());
+            let Some((entry, outline)) = entry else {
+                let reports = Staging::of(&**storage, name).reports();
+                let was_finished = reports.iter().any(|key| names.contains_key(key));
                 return match was_finished && !is_deleted.contains(name) {
                     true => Err(unrecognisable(&storage.path(name))),
                     false => Ok(None),
@@ -70,15 +99,24 @@ impl Listing {
                 true => Verification::of(&**storage, name, &entry.seal)?,
                 false => None,
             };
-            Ok(Some(Archived {
+            let archived = Archived {
                 entry,
                 verification,
-            }))
+            };
+            Ok(Some((archived, outline)))
         };
         let mut listing = Listing::default();
         for (place, outcome) in in_parallel(&**storage, &shown, look) {
             match outcome {
-                Ok(found) => listing.archives.extend(found),
+                Ok(None) => {}
+                Ok(Some((archived, outline))) => {
+                    if outline != Outline::default() {
+                        listing
+                            .outlines
+                            .insert(archived.entry.file.clone(), outline);
+                    }
+                    listing.archives.push(archived);
+                }
                 Err(error) => match error.kind() {
                     // It was deleted meanwhile.
                     Kind::NotFound => {}
@@ -88,14 +126,42 @@ impl Listing {
                 },
             }
         }
-        listing.archives.sort_by(|one, other| {
-            let key = |it: &Archived| (it.entry.collection.clone(), it.entry.timestamp);
-            key(one)
-                .cmp(&key(other))
-                .then_with(|| one.entry.file.cmp(&other.entry.file))
-        });
+        listing
+            .archives
+            .sort_by_cached_key(|Archived { entry, .. }| {
+                let as_full = match catalog::is_differential(&entry.file) {
+                    true => catalog::twin_of(&entry.file),
+                    false => entry.file.clone(),
+                };
+                (entry.collection.clone(), entry.timestamp, as_full)
+            });
         listing.names = names;
+        listing.find_orphans();
         Ok(listing)
+    }
+
+    pub(crate) fn outline(&self, archived: &Archived) -> Outline {
+        let outline = self.outlines.get(&archived.entry.file);
+        outline.cloned().unwrap_or_default()
+    }
+
+    /// A differential without a sound base lacks objects.
+    fn find_orphans(&mut self) {
+        let sound = self.archives.iter().filter(|it| it.status() != Status::Bad);
+        let sound = sound.map(|it| (it.entry.file.clone(), it.entry.seal.clone()));
+        let sound: BTreeMap<String, String> = sound.collect();
+        for Archived { entry, .. } in &mut self.archives {
+            let outline = self.outlines.get(&entry.file);
+            if let Some(base) = outline.and_then(|it| it.features.base.as_ref())
+                && sound.get(&base.name) != Some(&base.seal)
+            {
+                entry.is_complete = false;
+                self.orphans.push(format!(
+                    "`{}` cannot be restored: its base `{}` is missing or damaged",
+                    entry.file, base.name
+                ));
+            }
+        }
     }
 
     /// Keeps only the archives that are meant. A name without an archive is an error.
@@ -182,7 +248,8 @@ impl Listing {
         };
         let is_lost = |name: &&str| is_selected(name) && !known.contains(*name);
         let mut lost = self.unreadable.iter().filter_map(|(file, error)| {
-            let name = file.rsplit_once("_full_").map(|(name, _)| name);
+            let name = file.rsplit_once("_full_").or(file.rsplit_once("_diff_"));
+            let name = name.map(|(name, _)| name);
             Some((name.filter(is_lost)?, error))
         });
         let Some((name, error)) = lost.next_back() else {
@@ -204,6 +271,7 @@ impl Listing {
         for (_, error) in &self.unreadable {
             session.warn(&format!("an archive is ignored: {error}"));
         }
+        self.orphans.iter().for_each(|it| session.warn(it));
     }
 
     /// Warns about a destination that may be the wrong one.
@@ -322,8 +390,10 @@ pub(in crate::commands) fn in_parallel<T: Copy + Sync, R: Send>(
 pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Listing> {
     let storage = open(from, &session.context().policy)?;
     let known = catalog::cached(&*storage)?;
-    let mut listing = Listing::with(&storage, &known)?;
-    let entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
+    let mut listing = Listing::with(&storage, &known, |_| true)?;
+    let mut entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
+    // An entry cannot express their features.
+    entries.retain(|entry| !listing.outlines.contains_key(&entry.file));
     // Others may have added archives since then; these are found by the next list.
     let updated = catalog::remember(&*storage, |present| present.clone_from(&entries));
     if let Err(error) = updated {

@@ -5,12 +5,15 @@
 
 mod archived;
 mod choice;
+mod details;
 mod earlier;
 mod fresh;
+mod kept;
 pub(super) mod listing;
 mod prune;
 pub(super) mod reading;
 pub(super) mod record;
+mod rekey;
 pub(super) mod runs;
 
 use std::path::Path;
@@ -28,6 +31,7 @@ pub(crate) use choice::{
     ArchiveChoice, ChosenArchives, RestorePoint, SAME_COMMAND, choose_archives, minute, quoted,
     replace_archives,
 };
+pub(crate) use details::{details_at, outline_at};
 pub(super) use earlier::next_older;
 pub(crate) use earlier::{Baseline, Shrinkage, warn_of_shrinkage};
 pub(crate) use fresh::{CheckedCollection, check_collections};
@@ -36,6 +40,7 @@ pub(crate) use listing::list_drills;
 pub use listing::{Listing, find_archives, find_exactly, list_archives, show_archive};
 pub(crate) use prune::plan_retirement;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
+pub(crate) use rekey::rekey;
 pub(crate) use runs::{ListedRun, Remains, list_runs};
 
 /// Which archives at a destination are meant.

@@ -11,7 +11,7 @@ use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal};
 use crate::commands::backups::archived::{Archived, Status};
 use crate::commands::backups::listing::{Listing, in_parallel};
 use crate::commands::backups::runs::prune_runs;
-use crate::commands::backups::{Scope, open};
+use crate::commands::backups::{Scope, kept, open};
 use crate::commands::session::Session;
 use crate::error::{IoContext as _, Result};
 use crate::storage::{Storage, is_locked};
@@ -138,7 +138,11 @@ fn judge(
     request: &PruneRequest,
     policy: Option<&Policy>,
     Listing {
-        archives, names, ..
+        archives,
+        names,
+        outlines,
+        unreadable,
+        ..
     }: Listing,
     now: Timestamp,
 ) -> Result<Vec<Verdict>> {
@@ -174,6 +178,11 @@ fn judge(
         {
             fates[at] = Fate::Needed("newer archives are empty".to_owned());
         }
+        for (at, why) in kept::for_their_keys(&archives, places, &outlines) {
+            if fates[at] == Fate::Deleted {
+                fates[at] = Fate::Needed(why);
+            }
+        }
     }
     let jobs = Jobs::unfinished(session)?;
     let used = catalog::used(storage)?;
@@ -193,6 +202,22 @@ fn judge(
         }
     }
     keep_locked(storage, &archives, &mut fates, now)?;
+    let deleted = archives
+        .iter()
+        .zip(&fates)
+        .filter(|it| *it.1 == Fate::Deleted);
+    let bases = kept::bases(
+        &outlines,
+        &unreadable,
+        &deleted.map(|it| it.0.entry.file.as_str()).collect(),
+    );
+    for (archived, fate) in archives.iter().zip(&mut fates) {
+        if let Some(dependant) = bases.get(archived.entry.file.as_str())
+            && *fate == Fate::Deleted
+        {
+            *fate = Fate::Needed(format!("the base of `{dependant}`"));
+        }
+    }
     let verdicts = archives.into_iter().zip(fates);
     Ok(verdicts
         .map(|(archived, fate)| Verdict { archived, fate })
@@ -302,24 +327,45 @@ pub fn prune(
     }
     let mut pruned = PrunedArchives::default();
     let is_unchanged = |it: &&Archived| !changed.contains(&it.entry.group());
-    let deleted: Vec<&Archived> = plan.deleted().filter(is_unchanged).collect();
-    let remove = |archived: &Archived| {
-        session.stop.check()?;
-        match jobs.needs(&archived.entry.file) {
-            Some(job) => Ok(Removal::Read(job)),
-            None => catalog::remove(&*storage, &archived.entry.file, now),
+    let is_differential = |it: &&Archived| catalog::is_differential(&it.entry.file);
+    let (differentials, others): (Vec<&Archived>, Vec<&Archived>) = plan
+        .deleted()
+        .filter(is_unchanged)
+        .partition(is_differential);
+    let mut remove_all = |deleted: &[&Archived], bases: BTreeMap<&str, &str>| {
+        let remove = |archived: &Archived| {
+            session.stop.check()?;
+            let file = archived.entry.file.as_str();
+            let dependant = bases.get(file).map(|it| format!("the base of `{it}`"));
+            match jobs.needs(file).or(dependant) {
+                Some(reader) => Ok(Removal::Read(reader)),
+                None => catalog::remove(&*storage, file, now),
+            }
+        };
+        let mut outcome = Ok(());
+        for (place, removal) in in_parallel(&*storage, deleted, remove) {
+            match removal {
+                Ok(removal) => pruned.add(session, deleted[place], removal),
+                Err(error) if is_locked(&error) => session.warn(&format!(
+                    "`{}` is kept, because it is still locked: {error}",
+                    deleted[place].entry.file
+                )),
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
         }
+        outcome
     };
-    let mut outcome = Ok(());
-    for (place, removal) in in_parallel(&*storage, &deleted, remove) {
-        match removal {
-            Ok(removal) => pruned.add(session, deleted[place], removal),
-            Err(error) if is_locked(&error) => session.warn(&format!(
-                "`{}` is kept, because it is still locked: {error}",
-                deleted[place].entry.file
-            )),
-            Err(error) => outcome = outcome.and(Err(error)),
-        }
+    let mut outcome = remove_all(&differentials, BTreeMap::new());
+    if !others.is_empty() {
+        // A differential may have stayed, or may have been made since the plan.
+        let left = Listing::with(&storage, &[], catalog::is_differential);
+        let removed = left.and_then(|it| {
+            remove_all(
+                &others,
+                kept::bases(&it.outlines, &it.unreadable, &BTreeSet::new()),
+            )
+        });
+        outcome = outcome.and(removed);
     }
     for name in &plan.leftovers {
         outcome = outcome.and_then(|()| {

@@ -3,6 +3,7 @@
 //! A destination where nothing can be written is no reason to refuse a restore, so that is only a warning.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use jiff::SignedDuration;
 
@@ -11,7 +12,7 @@ use crate::catalog::Reading;
 use crate::error::{Kind, Result};
 use crate::job::{Identity, JobId};
 use crate::journal::Holder;
-use crate::storage::{self, hurried};
+use crate::storage::{self, Storage, hurried};
 
 /// How long an archive is kept for a restore that was interrupted.
 const FOR_RESTORES: SignedDuration = SignedDuration::from_hours(7 * 24);
@@ -38,6 +39,21 @@ impl ArchivesInUse {
         let mut in_use = ArchivesInUse::begin(archives, (&identity.key(), &reader), FOR_RESTORES)?;
         in_use.is_kept = true;
         Ok(in_use)
+    }
+
+    /// The base of a differential backup. One that is being deleted is noticed by the backup itself.
+    pub fn of_backup<'a>(
+        identity: &Identity,
+        storage: &Arc<dyn Storage>,
+        names: impl Iterator<Item = &'a str>,
+    ) -> Self {
+        let (id, reader) = (identity.key(), format!("a backup by {}", Holder::this()));
+        let begin = |name| Reading::begin(storage, name, (&id, &reader), FOR_RESTORES).ok();
+        ArchivesInUse {
+            readings: names.filter_map(begin).collect(),
+            is_kept: true,
+            warnings: Vec::new(),
+        }
     }
 
     /// The archives of a comparison or a check, which starts over if it is interrupted.

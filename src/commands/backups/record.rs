@@ -12,15 +12,30 @@ use crate::storage::{self, hurried};
 
 /// Records the result of a verification beside one of our archives.
 pub(in crate::commands) fn verified(archive: &Archive, is_good: bool) -> Result<()> {
+    verified_with(
+        archive,
+        is_good,
+        archive.is_encrypted() && archive.is_readable(),
+    )
+}
+
+/// Like [`verified`], for an archive that was opened without its key afterwards.
+pub(in crate::commands) fn verified_with(
+    archive: &Archive,
+    is_good: bool,
+    is_decrypted: bool,
+) -> Result<()> {
     if !archive.is_ours() {
         return Ok(());
     }
     let (storage, name) = archive.place();
     let earlier = Verification::of(&**storage, name, archive.hash())?;
-    if earlier.is_some_and(|earlier| earlier.differs_from_source) {
+    if earlier.as_ref().is_some_and(|it| it.differs_from_source) {
         return Ok(());
     }
-    Verification::new(archive.hash(), is_good, Timestamp::now()).save(&**storage, name)
+    let is_decrypted = is_decrypted || earlier.is_some_and(|it| it.is_decrypted());
+    let found = Verification::new(archive.hash(), is_good, Timestamp::now());
+    found.decrypted(is_decrypted).save(&**storage, name)
 }
 
 /// Records that a new archive differs from its collection.
@@ -31,8 +46,11 @@ pub(in crate::commands) fn differs(archive: &Archive) -> Result<()> {
     found.save(&**storage, name)
 }
 
-/// Adds a new archive to the catalogue file at its destination.
+/// Adds a new archive to the catalogue file at its destination, unless it has features, which an entry cannot express.
 pub(in crate::commands) fn add(archive: &Archive) -> Result<()> {
+    if archive.envelope().is_some() {
+        return Ok(());
+    }
     let (new, (storage, _)) = (entry(archive), archive.place());
     catalog::remember(&**storage, |entries: &mut Vec<Entry>| {
         entries.retain(|entry| entry.file != new.file);

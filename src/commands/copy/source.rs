@@ -30,7 +30,7 @@ impl RecordedObjects {
 }
 
 impl Source for RecordedObjects {
-    const SIZE_UNKNOWN: bool = ActivatingSource::SIZE_UNKNOWN;
+    const SIZE_UNKNOWN: bool = <ActivatingSource>::SIZE_UNKNOWN;
 
     fn lanes(&self) -> Vec<Bounds> {
         self.source.lanes()
@@ -96,7 +96,7 @@ fn of_target(error: Error) -> Error {
 }
 
 impl Source for WrittenObjects {
-    const SIZE_UNKNOWN: bool = ActivatingSource::SIZE_UNKNOWN;
+    const SIZE_UNKNOWN: bool = <ActivatingSource>::SIZE_UNKNOWN;
 
     fn lanes(&self) -> Vec<Bounds> {
         self.source.lanes()

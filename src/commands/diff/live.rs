@@ -211,6 +211,21 @@ pub(in crate::commands) fn another_life(why: &str) -> Error {
     Error::new(Kind::SourceRefused, why.to_owned())
 }
 
+impl SinceBackup {
+    /// Why a difference is no loss, if it is none.
+    pub fn explanation(
+        &self,
+        change: Change,
+        key: &Key,
+        times: Option<Times>,
+    ) -> Option<&'static str> {
+        match self.judge(change, key, times) {
+            Judgement::Explained(why) => Some(why),
+            Judgement::Differs | Judgement::Ignored => None,
+        }
+    }
+}
+
 impl Judge for SinceBackup {
     fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         let times = times.unwrap_or_default();

@@ -60,6 +60,8 @@ pub struct BackupRequest {
 impl BackupRequest {
     pub(super) fn options(&self) -> BackupOptions {
         BackupOptions {
+            differential: None,
+            encrypt_to: None,
             collection: self.collection.clone(),
             group: self.group.clone(),
             destination: self.destination.clone(),

@@ -51,6 +51,39 @@ pub struct BackupOptions {
     pub(crate) delivery: Option<Delivery>,
     /// After a verified backup, keep the archives of this number of runs and delete older ones.
     pub keep_last: Option<NonZeroU32>,
+    /// Set to store only what differs from the last base. Needs a folder format.
+    #[serde(default)]
+    pub differential: Option<Differential>,
+    /// Set to encrypt the archive. Needs a folder format.
+    #[serde(default)]
+    pub(crate) encrypt_to: Option<EncryptTo>,
+}
+
+/// How a differential backup is made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Differential {
+    /// A base of this age is replaced by a new one.
+    pub full_every: Duration,
+    /// True to read every object, and not only those with another update time.
+    pub compares_content: bool,
+}
+
+impl Default for Differential {
+    fn default() -> Self {
+        Differential {
+            full_every: Duration::from_hours(7 * 24),
+            compares_content: false,
+        }
+    }
+}
+
+/// The public keys for new archives.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EncryptTo {
+    /// Sorted; none stands for the passphrase of the keyring.
+    pub keys: Vec<String>,
+    pub index_key: Option<String>,
 }
 
 impl BackupOptions {
@@ -73,6 +106,8 @@ impl BackupOptions {
             block_writes: None,
             delivery: None,
             keep_last: None,
+            differential: None,
+            encrypt_to: None,
         }
     }
 

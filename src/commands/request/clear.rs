@@ -33,6 +33,9 @@ pub struct ClearOptions {
     pub block_writes: bool,
     /// True for `col rm`, whose plan speaks of a deletion.
     pub(crate) is_removal: bool,
+    /// Set to encrypt the archive in `backup_to`.
+    #[serde(default)]
+    pub(crate) encrypt_to: Option<super::EncryptTo>,
 }
 
 impl ClearOptions {
@@ -49,6 +52,7 @@ impl ClearOptions {
             with_new: false,
             block_writes: false,
             is_removal: false,
+            encrypt_to: None,
         }
     }
 }

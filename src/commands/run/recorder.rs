@@ -124,7 +124,8 @@ impl<'a> Recorder<'a> {
             }
         }
         if let Some(rules) = rules {
-            stored::write(&mut self.record, &*storage, rules)?;
+            let encrypt_to = self.options.encrypt_to.as_ref();
+            stored::write(&mut self.record, &*storage, rules, encrypt_to)?;
         }
         self.record.save(&*storage)
     }

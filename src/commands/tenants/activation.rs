@@ -4,6 +4,7 @@
 //! lane form a window; windows follow each other in the order of the tenants, and the lane's cursor shows which one is
 //! open. A lane with inactive tenants is not split.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -44,9 +45,23 @@ struct Window {
     end: Option<Key>,
 }
 
+/// A source that reads a collection.
+pub(in crate::commands) trait OfCollection: Source {
+    /// One of its pages with the keys that the server knows.
+    fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+        Cow::Borrowed(page)
+    }
+}
+
+impl OfCollection for CollectionSource {
+    fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+        CollectionSource::as_stored(self, page)
+    }
+}
+
 /// A collection whose inactive tenants are activated while they are read.
-pub(in crate::commands) struct ActivatingSource {
-    source: CollectionSource,
+pub(in crate::commands) struct ActivatingSource<S = CollectionSource> {
+    source: S,
     client: Arc<Client>,
     folder: Arc<JobFolder>,
     name: CollectionName,
@@ -63,10 +78,10 @@ pub(in crate::commands) struct ActivatingSource {
     unselected: Arc<AtomicU64>,
 }
 
-impl ActivatingSource {
+impl<S: OfCollection> ActivatingSource<S> {
     /// Reads `tenants` and activates those in `asleep` for it.
     pub fn new(
-        source: CollectionSource,
+        source: S,
         client: Arc<Client>,
         folder: Arc<JobFolder>,
         name: CollectionName,
@@ -312,8 +327,8 @@ fn up_to(lane: &Lane, end: &Option<Key>) -> Lane {
     part
 }
 
-impl Source for ActivatingSource {
-    const SIZE_UNKNOWN: bool = CollectionSource::SIZE_UNKNOWN;
+impl<S: OfCollection> Source for ActivatingSource<S> {
+    const SIZE_UNKNOWN: bool = S::SIZE_UNKNOWN;
 
     fn lanes(&self) -> Vec<Bounds> {
         self.source.lanes()

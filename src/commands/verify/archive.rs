@@ -6,12 +6,13 @@ use crate::archive::{self, Archive, Salvaged, Sealed, Verdict};
 use crate::commands::backups::reading::ArchivesInUse;
 use crate::commands::backups::record;
 use crate::error::{Kind, Result};
+use crate::storage::hurried;
 
 /// Reads every byte of an archive and compares it with the checksums. Any damage is [`crate::error::Kind::Difference`].
 ///
 /// The result is recorded beside the archive. Blocks while it reads: call it from a thread that may block.
 pub fn verify(path: &Path) -> Result<Verdict> {
-    let archive = Archive::open(path).inspect_err(|error| {
+    let archive = Archive::open_to_check(path, &hurried()).inspect_err(|error| {
         if error.kind() == Kind::Difference {
             record::unreadable(path);
         }

@@ -5,7 +5,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::parts::{can_be_part, listed};
-use crate::archive::header::{Header, mark};
+use crate::archive::features::Features;
+use crate::archive::header::{Header, VERSION_2, mark};
 use crate::archive::layout::{Location, Sealed};
 use crate::archive::trailer::{self, Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
 use crate::error::{Error, Kind, Result};
@@ -20,7 +21,9 @@ pub(super) fn metadata(header: &Header, is_sealed: bool) -> String {
 pub(in crate::archive) struct Head {
     pub header: Header,
     pub is_sealed: bool,
-    metadata: Vec<u8>,
+    /// Set for version 2.0.
+    pub features: Option<Features>,
+    pub(super) metadata: Vec<u8>,
 }
 
 /// Reads `metadata.json`; `None` if another program wrote it.
@@ -31,6 +34,8 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
         metadata: &'a RawValue,
         #[serde(borrow)]
         schema: &'a RawValue,
+        #[serde(borrow, default)]
+        features: Option<&'a RawValue>,
     }
     let bytes = read_all(at, "metadata.json")?;
     let Ok(wire) = serde_json::from_slice::<Wire<'_>>(&bytes) else {
@@ -41,8 +46,21 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
     };
     let definition = Definition::parse(wire.schema.get().to_owned())
         .map_err(|error| error.with_kind(Kind::Difference))?;
-    let header = Header::parse(wire.metadata.get(), definition)?;
-    if metadata(&header, is_sealed).as_bytes() != bytes {
+    let header = match wire.features {
+        None => Header::parse(wire.metadata.get(), definition)?,
+        Some(_) => Header::parse_version(wire.metadata.get(), definition, &[VERSION_2])?,
+    };
+    let features = wire.features.map(|text| serde_json::from_str(text.get()));
+    let features = features.transpose().map_err(|cause| {
+        Error::new(
+            Kind::Incompatible,
+            "the archive has a feature that this program does not know",
+        )
+        .with_cause(cause)
+        .with_hint("use the version of elysiactl that wrote it, or a newer one")
+    })?;
+    // The seal of version 2.0 covers these bytes as they are.
+    if features.is_none() && metadata(&header, is_sealed).as_bytes() != bytes {
         return Err(Error::new(
             Kind::Difference,
             "`metadata.json` is damaged or was edited",
@@ -51,6 +69,7 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
     Ok(Some(Head {
         header,
         is_sealed,
+        features,
         metadata: bytes,
     }))
 }
@@ -85,7 +104,7 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
 }
 
 /// The manifest without its seal and closing brace, and the seal.
-fn split_manifest(text: &str) -> Option<(&str, [u8; 32])> {
+pub(super) fn split_manifest(text: &str) -> Option<(&str, [u8; 32])> {
     let (body, seal) = text.strip_suffix("\"}\n")?.rsplit_once(",\"seal\":\"")?;
     let hash = blake3::Hash::from_hex(seal).ok()?;
     // Only the canonical spelling is accepted: the parser would also read upper case.

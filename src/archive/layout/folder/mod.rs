@@ -8,6 +8,7 @@ pub(in crate::archive) mod manifest;
 pub(in crate::archive) mod part_format;
 mod parts;
 mod reseal;
+pub(in crate::archive) mod version_2;
 
 use std::sync::Arc;
 

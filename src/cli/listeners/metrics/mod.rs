@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::archive::Assurance;
+use crate::archive::{Assurance, Outline};
 use crate::catalog::DrillMark;
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Ending, Listener, Slots};
@@ -20,7 +20,7 @@ use crate::cli::output::Clock;
 use crate::commands::request::{BackupOptions, Work};
 use crate::error::Result;
 use crate::event::{Event, Reporter};
-use crate::job::{LaneId, Verdict};
+use crate::job::{JobKind, LaneId, Verdict};
 use crate::model::CollectionName;
 use crate::sync::Mutex;
 use numbers::{Labels, Numbers};
@@ -131,6 +131,14 @@ impl Metrics {
             .measured(&labels, mark.restore_seconds, mark.recall);
         if mark.is_passed() {
             self.numbers.succeeded(&labels, mark.time.as_second());
+        }
+    }
+
+    /// Records what a new archive of a collection has saved, if it is a differential.
+    pub(crate) fn made(&self, collection: &str, outline: &Outline) {
+        if let Some((base, changes)) = outline.features.base.as_ref().zip(outline.changes) {
+            let labels = numbers::of_kind(&JobKind::Backup.to_string(), collection);
+            self.numbers.made_differential(&labels, base, &changes);
         }
     }
 

@@ -10,6 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
+use crate::archive::{Base, Changes};
 use crate::engine::Memory;
 use crate::error::{Error, Reaction};
 use crate::job::{JobId, JobKind, Tally};
@@ -49,6 +50,8 @@ pub(super) struct Numbers {
     first_attempts: Family<Labels, Gauge>,
     drill_seconds: Fractions,
     drill_recalls: Fractions,
+    differential_objects: Family<Labels, Gauge>,
+    saved_bytes: Family<Labels, Gauge>,
     memory: Gauge,
     peak_memory: Gauge,
 }
@@ -93,6 +96,8 @@ impl Numbers {
             first_attempts: Family::default(),
             drill_seconds: Family::default(),
             drill_recalls: Family::default(),
+            differential_objects: Family::default(),
+            saved_bytes: Family::default(),
             memory: Gauge::default(),
             peak_memory: Gauge::default(),
         };
@@ -158,6 +163,16 @@ impl Numbers {
             self.drill_recalls.clone(),
         );
         registry.register(
+            "elysiactl_differential_objects",
+            "Objects of a differential archive by state: stored, deleted or unchanged",
+            self.differential_objects.clone(),
+        );
+        registry.register(
+            "elysiactl_differential_saved_bytes",
+            "Bytes of its base that a differential archive has not stored again",
+            self.saved_bytes.clone(),
+        );
+        registry.register(
             "elysiactl_memory_bytes",
             "Memory that this process uses",
             self.memory.clone(),
@@ -213,6 +228,21 @@ impl Numbers {
     pub fn was_unproven(&self, labels: &Labels, time: i64) {
         let gauge = self.unproven.get_or_create(&of_collection(labels));
         gauge.set(time.max(gauge.get()));
+    }
+
+    pub fn made_differential(&self, labels: &Labels, base: &Base, changes: &Changes) {
+        for (state, count) in [
+            ("stored", changes.stored),
+            ("deleted", changes.deleted),
+            ("unchanged", changes.unchanged),
+        ] {
+            let labels = [&labels[..], &[("state", state.to_owned())]].concat();
+            self.differential_objects
+                .get_or_create(&labels)
+                .set(count as i64);
+        }
+        let saved = base.saved_bytes(changes);
+        self.saved_bytes.get_or_create(labels).set(saved as i64);
     }
 
     /// Records an attempt, unless an earlier one is known.

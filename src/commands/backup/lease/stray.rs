@@ -74,6 +74,7 @@ fn ending_after_time<'a>(name: &'a str, collection: &str) -> Option<&'a str> {
     let rest = name.strip_prefix(short_name(collection).as_str())?;
     let rest = rest
         .strip_prefix("_full_")
+        .or_else(|| rest.strip_prefix("_diff_"))
         .or_else(|| rest.strip_prefix("_schema_"))?;
     let is_time = |(at, byte): (usize, &u8)| match at {
         8 => *byte == b'_',

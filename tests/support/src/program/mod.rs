@@ -43,6 +43,7 @@ pub fn is_lasting(name: &str) -> bool {
         ".verified.json",
         ".backup_catalog.json",
     ];
+    let name = name.trim_end_matches(".age");
     ends.iter().any(|end| name.ends_with(end)) || name.split('/').any(|it| it == ".runs")
 }
 

@@ -1,0 +1,198 @@
+//! The secrets that this process may decrypt with.
+//!
+//! There is one keyring for the process, like an agent for SSH. So whoever opens an archive need not know whether it is
+//! encrypted, and no secret is part of a request, which is stored.
+
+use std::path::Path;
+
+use secrecy::SecretString;
+
+use super::{Encryption, PrivateKey, decrypt};
+use crate::error::{Error, Kind, Result};
+use crate::storage::read_small_text;
+use crate::sync::Mutex;
+
+/// The most work of scrypt that a file may ask for, as a power of two: 1 GB.
+const MOST_PASSPHRASE_WORK: u8 = 20;
+
+struct Keyring {
+    keys: Vec<PrivateKey>,
+    passphrases: Vec<SecretString>,
+    /// The one among them that new archives get.
+    passphrase: Option<SecretString>,
+    /// Index keys, and the keys of archives that were opened.
+    others: Vec<PrivateKey>,
+}
+
+static KEYRING: Mutex<Keyring> = Mutex::new(Keyring {
+    keys: Vec::new(),
+    passphrases: Vec::new(),
+    passphrase: None,
+    others: Vec::new(),
+});
+
+/// Adds the private keys in a file, or the passphrase that is its only line.
+pub(crate) fn add_keys(path: &Path) -> Result<()> {
+    let text = read(path)?;
+    match keys_in(&text, path)? {
+        keys if keys.is_empty() => {
+            let passphrase = passphrase_in(&text, path)?;
+            KEYRING.lock().passphrases.push(passphrase);
+        }
+        keys => KEYRING.lock().keys.extend(keys),
+    }
+    Ok(())
+}
+
+/// Adds a passphrase for reading and for new archives.
+pub(crate) fn add_passphrase(path: &Path) -> Result<()> {
+    let text = read(path)?;
+    if !keys_in(&text, path)?.is_empty() {
+        return Err(unusable(path, "has a private key, not a passphrase")
+            .with_hint("pass a key with --decrypt-with, or its public half with --encrypt-to"));
+    }
+    let (passphrase, mut keyring) = (passphrase_in(&text, path)?, KEYRING.lock());
+    keyring.passphrases.push(passphrase.clone());
+    keyring.passphrase = Some(passphrase);
+    Ok(())
+}
+
+/// Adds a key that opens indexes, and returns its public half.
+pub(crate) fn add_index_key(path: &Path) -> Result<String> {
+    let Ok([key]) = <[PrivateKey; 1]>::try_from(keys_in(&read(path)?, path)?) else {
+        return Err(unusable(path, "does not have exactly one private key")
+            .with_hint("make an index key with `elysiactl key new FILE`"));
+    };
+    let public = key.public();
+    KEYRING.lock().others.push(key);
+    Ok(public)
+}
+
+/// True if the user has passed anything to decrypt objects with.
+pub(crate) fn has_secrets() -> bool {
+    let keyring = KEYRING.lock();
+    !keyring.keys.is_empty() || !keyring.passphrases.is_empty()
+}
+
+pub(super) fn passphrase() -> Result<SecretString> {
+    KEYRING.lock().passphrase.clone().ok_or_else(|| {
+        Error::new(Kind::Usage, "the passphrase for new archives is missing")
+            .with_hint("pass --passphrase-file")
+    })
+}
+
+/// The index key or archive key with this public half.
+pub(in crate::archive) fn known(public: &str) -> Option<PrivateKey> {
+    let keyring = KEYRING.lock();
+    let mut others = keyring.others.iter();
+    others.find(|key| key.public() == public).cloned()
+}
+
+/// The content of an age file for the user or for an archive that was opened; `None` if no secret opens it.
+pub(crate) fn open(stored: &[u8]) -> Option<Vec<u8>> {
+    let others = KEYRING.lock().others.clone();
+    open_with(stored, &others)
+}
+
+fn open_with(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u8>> {
+    let (keys, passphrases) = {
+        let keyring = KEYRING.lock();
+        (
+            [&keyring.keys[..], others].concat(),
+            keyring.passphrases.clone(),
+        )
+    };
+    let with = |key: &dyn age::Identity| {
+        let mut plain = Vec::new();
+        decrypt(key, stored, &mut plain).ok().map(|()| plain)
+    };
+    let with_passphrase = |passphrase| {
+        let mut key = age::scrypt::Identity::new(passphrase);
+        key.set_max_work_factor(MOST_PASSPHRASE_WORK);
+        with(&key)
+    };
+    let by_key = keys.iter().find_map(|key| with(&key.0));
+    by_key.or_else(|| passphrases.into_iter().find_map(with_passphrase))
+}
+
+/// The private key of an archive, from the first of its key files that can be opened.
+pub(in crate::archive) fn unlock(
+    encryption: &Encryption,
+    key_files: impl FnOnce() -> Result<Vec<(String, Vec<u8>)>>,
+) -> Result<PrivateKey> {
+    if let Some(key) = known(&encryption.key) {
+        return Ok(key);
+    }
+    for (_, file) in key_files()? {
+        let plain = open_with(&file, &[]).unwrap_or_default();
+        let found = String::from_utf8_lossy(&plain)
+            .lines()
+            .find_map(PrivateKey::parse);
+        if let Some(key) = found.filter(|key| key.public() == encryption.key) {
+            KEYRING.lock().others.push(key.clone());
+            return Ok(key);
+        }
+    }
+    let recipients = &encryption.recipients;
+    Err(locked().with_hint(match recipients.is_passphrase() {
+        true => "pass its passphrase with --passphrase-file FILE".to_owned(),
+        false => format!("pass --decrypt-with FILE, with the private key of {recipients}"),
+    }))
+}
+
+/// The error for something that cannot be decrypted with this keyring.
+pub(crate) fn locked() -> Error {
+    let message = match has_secrets() {
+        true => "it is encrypted, and the key or passphrase that was passed does not open it",
+        false => "it is encrypted, and no key was passed",
+    };
+    Error::new(Kind::Unauthorised, message)
+        .with_hint("pass --decrypt-with FILE or --passphrase-file FILE")
+}
+
+fn read(path: &Path) -> Result<String> {
+    if path.to_string_lossy().contains("AGE-SECRET-KEY") {
+        return Err(Error::new(
+            Kind::Usage,
+            "a private key was passed in the place of a file",
+        )
+        .with_hint("pass the name of the file that has the key"));
+    }
+    read_small_text(path).map_err(|cause| unusable(path, "cannot be read").with_cause(cause))
+}
+
+/// No message quotes the file.
+fn keys_in(text: &str, path: &Path) -> Result<Vec<PrivateKey>> {
+    if text.starts_with("age-encryption.org/") || text.starts_with("-----BEGIN") {
+        return Err(
+            unusable(path, "is encrypted itself, or a key of another kind")
+                .with_hint("pass a file that `elysiactl key new` or `age-keygen` has written"),
+        );
+    }
+    let lines = text.lines().map(str::trim);
+    let keys = lines.filter(|line| line.to_uppercase().starts_with("AGE-"));
+    keys.map(|line| {
+        PrivateKey::parse(line).ok_or_else(|| {
+            unusable(
+                path,
+                "has a private key that is damaged or not of the type X25519",
+            )
+        })
+    })
+    .collect()
+}
+
+fn passphrase_in(text: &str, path: &Path) -> Result<SecretString> {
+    let lines: Vec<&str> = text.lines().filter(|it| !it.trim().is_empty()).collect();
+    match lines[..] {
+        [line] if super::public_key(line).is_ok() => Err(unusable(path, "has a public key")
+            .with_hint("decrypt with the file that has the private key, or encrypt with --encrypt-to @FILE")),
+        [line] => Ok(line.into()),
+        [] => Err(unusable(path, "is empty")),
+        _ => Err(unusable(path, "has no private key, and more lines than a passphrase")),
+    }
+}
+
+fn unusable(path: &Path, why: &str) -> Error {
+    Error::new(Kind::Usage, format!("`{}` {why}", path.display()))
+}

@@ -1,0 +1,77 @@
+//! What an archive of version 2.0 is besides a full backup in the clear. Anybody can read this, without a key.
+
+use serde::{Deserialize, Serialize};
+
+use super::encryption::Encryption;
+
+/// The member `features` of `metadata.json`. An unknown feature is refused, because it may change the meaning of the rest.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Features {
+    /// Equal for bases and differentials that were made with the same flags; `None` for other archives.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub series: Option<String>,
+    /// Set for a differential.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub base: Option<Base>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
+}
+
+impl Features {
+    /// True for a full archive with an index, on which differentials can build.
+    pub fn is_base(&self) -> bool {
+        self.series.is_some() && self.base.is_none()
+    }
+}
+
+/// The archive that a differential builds on. Both are at the same destination.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Base {
+    pub name: String,
+    pub seal: String,
+    pub objects: u64,
+    pub bytes: u64,
+    /// The number of its files.
+    pub files: u64,
+}
+
+/// What a differential holds itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Changes {
+    /// The objects that are new or have changed.
+    pub stored: u64,
+    /// The objects of the base that are gone.
+    pub deleted: u64,
+    /// The objects that are taken from the base.
+    pub unchanged: u64,
+}
+
+impl Base {
+    /// The bytes that a differential with these changes has not stored again, by the average size of an object.
+    pub fn saved_bytes(&self, changes: &Changes) -> u64 {
+        let share = changes.unchanged as f64 / self.objects.max(1) as f64;
+        (self.bytes as f64 * share) as u64
+    }
+
+    /// A differential with these changes, for reports and JSON output.
+    pub fn members(&self, changes: &Changes) -> serde_json::Value {
+        serde_json::json!({
+            "base": self.name,
+            "stored": changes.stored,
+            "deleted": changes.deleted,
+            "unchanged": changes.unchanged,
+            "saved_bytes": self.saved_bytes(changes),
+        })
+    }
+}
+
+/// What is known about a finished archive without a key, besides its header. The default describes version 1.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Outline {
+    pub features: Features,
+    /// Set for a differential.
+    pub changes: Option<Changes>,
+    /// The files that hold its private key.
+    pub key_files: Vec<String>,
+}

@@ -1,0 +1,267 @@
+//! An index: the key, the update time and the hash of objects, sorted by key, in files of a limited size.
+//!
+//! A file is a sequence of entries and ends with their BLAKE3 hash. An entry has the length and the name of its tenant, or
+//! one byte if the tenant is that of the entry before it, then the id, the time and the hash: 57 bytes in most cases.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::trailer::KeyText;
+use crate::error::{Error, Kind, Result};
+use crate::format::Digester;
+use crate::model::{Key, ObjectId, Tenant, Times};
+use crate::pipe::{Vector, Visit};
+
+/// The number of entries in a full file.
+const ENTRIES_PER_FILE: usize = 20_000;
+
+/// Stands for the length of a tenant's name if it is the same as before.
+const SAME_TENANT: u8 = u8::MAX;
+
+/// An object in an index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Indexed {
+    pub key: Key,
+    /// Its update time in Unix milliseconds.
+    pub updated: i64,
+    /// Its share of the digest.
+    pub hash: [u8; 32],
+}
+
+/// Adds each visited object to a digest and to a list of entries.
+pub(crate) struct Hashing<'a>(pub &'a mut Digester, pub &'a mut Vec<Indexed>);
+
+impl Visit for Hashing<'_> {
+    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
+        self.1.push(Indexed {
+            key: key.clone(),
+            updated: times.updated,
+            hash: [0; 32],
+        });
+        self.0.object(key, times)
+    }
+
+    fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        self.0.property(name, json)
+    }
+
+    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        self.0.vector(name, vector)
+    }
+
+    fn end(&mut self) -> Result<()> {
+        self.0.end()?;
+        if let Some(entry) = self.1.last_mut() {
+            entry.hash = self.0.last();
+        }
+        Ok(())
+    }
+}
+
+/// A file of an index.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct IndexFile {
+    pub name: String,
+    pub last: KeyText,
+}
+
+/// Returns the content of the file with a name.
+type Load = Arc<dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync>;
+
+/// Files in the order of their keys. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Index {
+    files: Arc<[IndexFile]>,
+    load: Load,
+}
+
+impl Index {
+    pub(super) fn new(
+        files: Vec<IndexFile>,
+        load: impl Fn(&str) -> Result<Vec<u8>> + Send + Sync + 'static,
+    ) -> Self {
+        Index {
+            files: files.into(),
+            load: Arc::new(load),
+        }
+    }
+
+    /// The last key of each file.
+    pub fn ends(&self) -> impl Iterator<Item = &Key> {
+        self.files.iter().map(|file| &file.last.0)
+    }
+
+    /// The entries after a key, or all. Holds one file in memory.
+    pub fn after(&self, key: Option<&Key>) -> Entries {
+        let is_before = |last: &Key| key.is_some_and(|key| last <= key);
+        let first = self.files.partition_point(|file| is_before(&file.last.0));
+        let (index, after) = (self.clone(), key.cloned());
+        let of_file = move |at: usize| {
+            let name = &index.files[at].name;
+            let entries = (index.load)(name).and_then(|bytes| {
+                let damaged = || Error::new(Kind::Difference, format!("`{name}` is damaged"));
+                decode(&bytes).ok_or_else(damaged)
+            });
+            match entries {
+                Ok(entries) => entries.into_iter().map(Ok).collect(),
+                Err(error) => vec![Err(error)],
+            }
+        };
+        let is_passed = move |entry: &Result<Indexed>| matches!((entry, &after), (Ok(entry), Some(after)) if entry.key <= *after);
+        let all = (first..self.files.len()).flat_map(of_file);
+        Entries(Box::new(all.skip_while(is_passed)))
+    }
+}
+
+/// Entries in the order of their keys.
+pub(crate) struct Entries(Box<dyn Iterator<Item = Result<Indexed>> + Send>);
+
+impl Iterator for Entries {
+    type Item = Result<Indexed>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.0.next()
+    }
+}
+
+/// The entries of two indexes that share no key.
+pub(super) fn merged(one: Entries, two: Entries) -> Entries {
+    let (mut one, mut two) = (one.peekable(), two.peekable());
+    let next = move || match (one.peek(), two.peek()) {
+        (Some(Ok(first)), Some(Ok(second))) if second.key < first.key => two.next(),
+        (None, _) | (_, Some(Err(_))) => two.next(),
+        _ => one.next(),
+    };
+    Entries(Box::new(std::iter::from_fn(next)))
+}
+
+/// Cuts entries, which must come in order, into files.
+pub(crate) struct IndexWriter<'a> {
+    /// Stores the file with a number, and returns its name.
+    save: Box<dyn FnMut(usize, &[u8]) -> Result<String> + Send + 'a>,
+    entries: Vec<Indexed>,
+    files: Vec<IndexFile>,
+}
+
+impl<'a> IndexWriter<'a> {
+    pub(super) fn new(save: impl FnMut(usize, &[u8]) -> Result<String> + Send + 'a) -> Self {
+        IndexWriter {
+            save: Box::new(save),
+            entries: Vec::new(),
+            files: Vec::new(),
+        }
+    }
+
+    pub fn add(&mut self, entry: Indexed) -> Result<()> {
+        self.entries.push(entry);
+        if self.entries.len() == ENTRIES_PER_FILE {
+            self.end_file()?;
+        }
+        Ok(())
+    }
+
+    fn end_file(&mut self) -> Result<()> {
+        if let Some(last) = self.entries.last() {
+            let last = KeyText(last.key.clone());
+            let name = (self.save)(self.files.len(), &encode(&self.entries)?)?;
+            self.files.push(IndexFile { name, last });
+            self.entries.clear();
+        }
+        Ok(())
+    }
+
+    pub fn finish(mut self) -> Result<Vec<IndexFile>> {
+        self.end_file()?;
+        Ok(self.files)
+    }
+}
+
+pub(super) fn encode(entries: &[Indexed]) -> Result<Vec<u8>> {
+    let (mut bytes, mut tenant) = (Vec::with_capacity(entries.len() * 57 + 32), &Tenant::NONE);
+    for entry in entries {
+        if entry.key.tenant == *tenant {
+            bytes.push(SAME_TENANT);
+        } else {
+            tenant = &entry.key.tenant;
+            let length = u8::try_from(tenant.as_str().len()).ok();
+            bytes.push(length.filter(|it| *it != SAME_TENANT).ok_or_else(|| {
+                Error::new(
+                    Kind::Incompatible,
+                    "the name of a tenant has more than 254 bytes",
+                )
+            })?);
+            bytes.extend_from_slice(tenant.as_str().as_bytes());
+        }
+        bytes.extend_from_slice(&entry.key.id.to_u128().to_be_bytes());
+        bytes.extend_from_slice(&entry.updated.to_le_bytes());
+        bytes.extend_from_slice(&entry.hash);
+    }
+    let checksum = blake3::hash(&bytes);
+    bytes.extend_from_slice(checksum.as_bytes());
+    Ok(bytes)
+}
+
+fn decode(bytes: &[u8]) -> Option<Vec<Indexed>> {
+    let (mut body, checksum) = bytes.split_last_chunk::<32>()?;
+    if blake3::hash(body).as_bytes() != checksum {
+        return None;
+    }
+    let (mut entries, mut tenant) = (Vec::with_capacity(body.len() / 57), Tenant::NONE);
+    while let Some((length, mut rest)) = body.split_first() {
+        if *length != SAME_TENANT {
+            let name;
+            (name, rest) = rest.split_at_checked(usize::from(*length))?;
+            tenant = Tenant::named(std::str::from_utf8(name).ok()?);
+        }
+        let (id, rest) = rest.split_first_chunk()?;
+        let (updated, rest) = rest.split_first_chunk()?;
+        let (hash, rest) = rest.split_first_chunk()?;
+        entries.push(Indexed {
+            key: Key {
+                tenant: tenant.clone(),
+                id: ObjectId::from_u128(u128::from_be_bytes(*id)),
+            },
+            updated: i64::from_le_bytes(*updated),
+            hash: *hash,
+        });
+        body = rest;
+    }
+    Some(entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_are_read_as_written_from_any_key_and_damage_is_found() {
+        let entry = |number: u128| Indexed {
+            key: Key {
+                tenant: Tenant::named(["", "a", "b"][number as usize / 15_000]),
+                id: ObjectId::from_u128(number),
+            },
+            updated: number as i64 - 5,
+            hash: [number as u8; 32],
+        };
+        let (all, mut stored): (Vec<Indexed>, _) = ((0..45_000).map(entry).collect(), Vec::new());
+        let mut writer = IndexWriter::new(|number, bytes| {
+            stored.push(bytes.to_vec());
+            Ok(number.to_string())
+        });
+        all.iter().for_each(|it| writer.add(it.clone()).unwrap());
+        let files = writer.finish().unwrap();
+        let index = |stored: Vec<Vec<u8>>| {
+            let load = move |name: &str| Ok(stored[name.parse::<usize>().unwrap()].clone());
+            Index::new(files.clone(), load)
+        };
+        for first in [0, 1, 19_999, 20_000, 20_001, 45_000_usize] {
+            let after = first.checked_sub(1).map(|at| &all[at].key);
+            let read: Result<Vec<_>> = index(stored.clone()).after(after).collect();
+            assert!(read.unwrap() == all[first..], "{first}");
+        }
+        stored[1][100] ^= 1;
+        let read: Result<Vec<_>> = index(stored).after(None).collect();
+        assert_eq!(read.unwrap_err().kind(), Kind::Difference);
+    }
+}

@@ -1,0 +1,203 @@
+//! Some objects of one page of a base, with changed objects between them.
+//!
+//! A page can be visited only as a whole. So the changed objects, which are the minority, are copied.
+
+use std::sync::Arc;
+
+use crate::archive::layout::Taken;
+use crate::error::Result;
+use crate::model::{Key, Times};
+use crate::pipe::{Budget, Mask, Masked, Vector, Visit, Walk};
+
+/// Objects in the order in which they were added, which is that of their keys.
+#[derive(Default)]
+pub(super) struct Interleaved {
+    keys: Vec<Key>,
+    bytes: usize,
+    /// The page of the base, and which of its objects are shown.
+    base: Option<(Arc<Taken>, Vec<bool>)>,
+    inserted: Vec<Object>,
+}
+
+impl Interleaved {
+    pub fn has_room(&self, budget: Budget) -> bool {
+        let count = self.keys.len();
+        count == 0 || count < budget.objects as usize && self.bytes < budget.bytes
+    }
+
+    pub fn has_base(&self) -> bool {
+        self.base.is_some()
+    }
+
+    /// Adds an object of the base. All of them must be of the same page.
+    pub fn show(&mut self, page: &Arc<Taken>, at: usize) {
+        let hidden = || (page.clone(), vec![false; page.keys.len()]);
+        self.base.get_or_insert_with(hidden).1[at] = true;
+        self.keys.push(page.keys[at].clone());
+        self.bytes += page.bytes / page.keys.len();
+    }
+
+    pub fn insert(&mut self, object: Object) {
+        self.keys.push(object.key.clone());
+        self.bytes += object.bytes;
+        self.inserted.push(object);
+    }
+
+    pub fn into_taken(self) -> Taken {
+        let masked = |(page, shown): (Arc<Taken>, _)| Masked(page.objects.clone(), Shown(shown));
+        Taken {
+            keys: self.keys,
+            objects: Arc::new(Merged {
+                base: self.base.map(masked),
+                inserted: self.inserted,
+            }),
+            bytes: self.bytes,
+            unreadable: Vec::new(),
+        }
+    }
+}
+
+struct Shown(Vec<bool>);
+
+impl Mask for Shown {
+    fn shows(&self, at: usize, _: &Key) -> bool {
+        self.0.get(at) == Some(&true)
+    }
+}
+
+struct Merged {
+    base: Option<Masked<Shown>>,
+    inserted: Vec<Object>,
+}
+
+impl Walk for Merged {
+    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
+        let rest = &self.inserted[..];
+        let mut inserting = Inserting { visit, rest };
+        if let Some(base) = &self.base {
+            base.walk(&mut inserting)?;
+        }
+        let Inserting { visit, rest } = inserting;
+        rest.iter().try_for_each(|object| object.walk(visit))
+    }
+}
+
+/// Visits the objects of `rest` before the first object with a greater key.
+struct Inserting<'a> {
+    visit: &'a mut dyn Visit,
+    rest: &'a [Object],
+}
+
+impl Visit for Inserting<'_> {
+    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
+        while let Some((next, rest)) = self.rest.split_first().filter(|it| it.0.key < *key) {
+            next.walk(self.visit)?;
+            self.rest = rest;
+        }
+        self.visit.object(key, times)
+    }
+
+    fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        self.visit.property(name, json)
+    }
+
+    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        self.visit.vector(name, vector)
+    }
+
+    fn end(&mut self) -> Result<()> {
+        self.visit.end()
+    }
+
+    fn needs_property(&self, name: &str) -> bool {
+        self.visit.needs_property(name)
+    }
+
+    fn needs_numbers(&self) -> bool {
+        self.visit.needs_numbers()
+    }
+}
+
+/// A copy of an object.
+pub(super) struct Object {
+    pub key: Key,
+    times: Times,
+    members: Vec<Member>,
+    bytes: usize,
+}
+
+enum Member {
+    Property(String, String),
+    Vector(Option<String>, Vec<u8>),
+    MultiVector(Option<String>, usize, Vec<u8>),
+    JsonVector(Option<String>, String),
+}
+
+impl Object {
+    pub fn all_of(objects: &dyn Walk) -> Result<Vec<Object>> {
+        let mut copies = Copies(Vec::new());
+        objects.walk(&mut copies)?;
+        Ok(copies.0)
+    }
+
+    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
+        visit.object(&self.key, self.times)?;
+        for member in &self.members {
+            match member {
+                Member::Property(name, json) => visit.property(name, json),
+                Member::Vector(name, bytes) => visit.vector(name.as_deref(), Vector::Single(bytes)),
+                Member::MultiVector(name, dimensions, rows) => {
+                    let dimensions = *dimensions;
+                    visit.vector(name.as_deref(), Vector::Multi { dimensions, rows })
+                }
+                Member::JsonVector(name, json) => visit.vector(name.as_deref(), Vector::Json(json)),
+            }?;
+        }
+        visit.end()
+    }
+}
+
+struct Copies(Vec<Object>);
+
+impl Copies {
+    fn add(&mut self, member: Member, bytes: usize) -> Result<()> {
+        if let Some(object) = self.0.last_mut() {
+            object.members.push(member);
+            object.bytes += bytes;
+        }
+        Ok(())
+    }
+}
+
+impl Visit for Copies {
+    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
+        self.0.push(Object {
+            key: key.clone(),
+            times,
+            members: Vec::new(),
+            bytes: size_of::<Object>(),
+        });
+        Ok(())
+    }
+
+    fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        let property = Member::Property(name.to_owned(), json.to_owned());
+        self.add(property, name.len() + json.len())
+    }
+
+    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        let name = name.map(str::to_owned);
+        match vector {
+            Vector::Single(bytes) => self.add(Member::Vector(name, bytes.into()), bytes.len()),
+            Vector::Multi { dimensions, rows } => {
+                let vector = Member::MultiVector(name, dimensions, rows.into());
+                self.add(vector, rows.len())
+            }
+            Vector::Json(json) => self.add(Member::JsonVector(name, json.into()), json.len()),
+        }
+    }
+
+    fn end(&mut self) -> Result<()> {
+        Ok(())
+    }
+}

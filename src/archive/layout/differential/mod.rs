@@ -1,0 +1,186 @@
+//! The objects of a differential, merged into those of its base: one stream in the order of keys.
+//!
+//! The table of contents of a differential cuts the whole state into ranges of keys, and these are its units. A unit takes
+//! its objects from three sorted streams: the base, the changed objects, and the deleted keys. Their files do not end where
+//! ranges end, so a reader leaves its place in the streams to the reader of the next unit.
+
+mod interleaved;
+mod streams;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use interleaved::Interleaved;
+pub(in crate::archive) use streams::SortedParts;
+use streams::{Changed, Deleted, Kept};
+
+use super::{Taken, UnitReader, Units};
+use crate::archive::trailer::{Frame, Trailer};
+use crate::error::{Error, Kind, Result};
+use crate::model::Key;
+use crate::pipe::Budget;
+use crate::sync::Mutex;
+
+/// The number of places in the streams that wait for their next reader. Each holds two parts in memory.
+const MOST_WAITING: usize = 6;
+
+/// Returns the keys in a file of deleted keys.
+pub(in crate::archive) type ReadKeys = Box<dyn Fn(&Frame) -> Result<Vec<Key>> + Send + Sync>;
+
+/// The files of a differential and its base.
+pub(in crate::archive) struct Sources {
+    pub base: SortedParts,
+    pub changed: SortedParts,
+    /// In the order of their keys.
+    pub deleted: Vec<Frame>,
+    pub read_keys: ReadKeys,
+}
+
+/// The ranges of the whole state.
+pub(in crate::archive) struct Differential(Arc<Shared>);
+
+struct Shared {
+    sources: Sources,
+    state: Arc<Trailer>,
+    /// Places in the streams, each with the unit that starts there.
+    waiting: Mutex<VecDeque<(u64, Place)>>,
+    /// The files whose stored bytes were checked, by their checksums.
+    checked: Mutex<BTreeSet<[u8; 32]>>,
+}
+
+#[derive(Default)]
+struct Place {
+    kept: Kept,
+    changed: Changed,
+    deleted: Deleted,
+}
+
+/// The first and the last key of a unit.
+type Range = std::ops::RangeInclusive<Key>;
+
+impl Differential {
+    pub fn new(state: Arc<Trailer>, sources: Sources) -> Self {
+        Differential(Arc::new(Shared {
+            sources,
+            state,
+            waiting: Mutex::default(),
+            checked: Mutex::default(),
+        }))
+    }
+
+    fn frame(&self, index: u64) -> Option<&Frame> {
+        self.0.state.integrity.frames.get(index as usize)
+    }
+
+    fn range(&self, index: u64) -> Result<Range> {
+        let range = self.frame(index).and_then(streams::range_of);
+        let range = range.map(|(first, last)| first.clone()..=last.clone());
+        range.ok_or_else(|| Error::new(Kind::Difference, "the table of contents lacks its keys"))
+    }
+}
+
+impl Units for Differential {
+    fn count(&self) -> u64 {
+        self.0.state.integrity.frames.len() as u64
+    }
+
+    fn objects(&self, index: u64) -> Option<u64> {
+        self.frame(index).map(|frame| frame.count)
+    }
+
+    fn check(&self, index: u64) -> Result<()> {
+        let (range, sources) = (self.range(index)?, &self.0.sources);
+        let once = |file: &Frame, check: &dyn Fn() -> Result<()>| {
+            if !self.0.checked.lock().contains(&file.blake3.0) {
+                check()?;
+                self.0.checked.lock().insert(file.blake3.0);
+            }
+            Ok::<_, Error>(())
+        };
+        for parts in [&sources.base, &sources.changed] {
+            for at in streams::touched(&parts.frames, &range) {
+                once(&parts.frames[at], &|| parts.check(at))?;
+            }
+        }
+        let mut deleted = sources.deleted[streams::touched(&sources.deleted, &range)].iter();
+        deleted.try_for_each(|file| once(file, &|| (sources.read_keys)(file).map(drop)))
+    }
+
+    fn read(&self, index: u64) -> Result<Box<dyn UnitReader>> {
+        let mut waiting = self.0.waiting.lock();
+        let found = waiting.iter().position(|(unit, _)| *unit == index);
+        let place = found.and_then(|at| waiting.remove(at));
+        Ok(Box::new(RangeReader {
+            shared: self.0.clone(),
+            index,
+            range: self.range(index)?,
+            place: Some(place.map(|(_, place)| place).unwrap_or_default()),
+        }))
+    }
+}
+
+struct RangeReader {
+    shared: Arc<Shared>,
+    index: u64,
+    range: Range,
+    /// `None` after the end of the range.
+    place: Option<Place>,
+}
+
+impl Place {
+    /// The next objects in the range, with at most one page of the base; none at its end.
+    fn take(&mut self, sources: &Sources, range: &Range, budget: Budget) -> Result<Interleaved> {
+        let mut page = Interleaved::default();
+        while page.has_room(budget) {
+            if self.kept.is_at_end_of_page() && page.has_base() {
+                break;
+            }
+            // Smaller than the budget, so that it usually fits together with the changed objects.
+            let share = Budget::of(budget.objects - budget.objects / 4, budget.bytes);
+            let kept = self.kept.peek(&sources.base, range, share)?.cloned();
+            let changed = self.changed.peek(&sources.changed, range)?.cloned();
+            match (kept, changed) {
+                (None, None) => break,
+                (Some(kept), changed) if changed.as_ref().is_none_or(|it| kept <= *it) => {
+                    let is_outdated =
+                        changed.as_ref() == Some(&kept) || self.deleted.has(sources, &kept)?;
+                    if !is_outdated {
+                        self.kept.show_in(&mut page);
+                    }
+                    self.kept.pass();
+                }
+                _ => self.changed.move_to(&mut page),
+            }
+        }
+        Ok(page)
+    }
+}
+
+impl UnitReader for RangeReader {
+    fn take(&mut self, budget: Budget) -> Result<Taken> {
+        let Some(mut place) = self.place.take() else {
+            return Ok(Interleaved::default().into_taken());
+        };
+        let taken = place.take(&self.shared.sources, &self.range, budget)?;
+        let (taken, next) = (taken.into_taken(), self.index + 1);
+        if !taken.keys.is_empty() {
+            self.place = Some(place);
+        } else if next < self.shared.state.integrity.frames.len() as u64 {
+            let mut waiting = self.shared.waiting.lock();
+            waiting.truncate(MOST_WAITING - 1);
+            waiting.push_front((next, place));
+        }
+        Ok(taken)
+    }
+
+    fn skip(&mut self, mut count: u64) -> Result<()> {
+        while count > 0 {
+            let most = Budget::of(count.min(1_000) as u32, 2 << 20);
+            match self.take(most)?.len() {
+                0 => break,
+                taken => count -= taken,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,201 @@
+//! The three sorted streams of a differential, each read only as far as a range of keys needs it.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::interleaved::{Interleaved, Object};
+use super::{Range, Sources};
+use crate::archive::layout::{Taken, UnitReader, Units};
+use crate::archive::trailer::Frame;
+use crate::error::{Error, Kind, Result};
+use crate::model::Key;
+use crate::pipe::Budget;
+
+/// How many changed objects are copied at a time.
+const CHANGED: Budget = Budget::of(200, 1 << 20);
+
+pub(super) fn range_of(frame: &Frame) -> Option<(&Key, &Key)> {
+    Some((&frame.first.as_ref()?.0, &frame.last.as_ref()?.0))
+}
+
+/// The places of the sorted files that may have keys of the range.
+pub(super) fn touched(files: &[Frame], range: &Range) -> std::ops::Range<usize> {
+    let is_before = |file: &Frame| range_of(file).is_none_or(|(_, last)| last < range.start());
+    let has_begun = |file: &Frame| range_of(file).is_none_or(|(first, _)| first <= range.end());
+    let first = files.partition_point(is_before);
+    first..files.partition_point(has_begun).max(first)
+}
+
+/// The parts of an archive in the order of their keys.
+pub(in crate::archive) struct SortedParts {
+    /// The name of the archive.
+    name: String,
+    units: Box<dyn Units>,
+    pub(super) frames: Vec<Frame>,
+    /// The unit of each frame.
+    indexes: Vec<u64>,
+}
+
+impl SortedParts {
+    /// `frames` describes the `units`.
+    pub fn new(name: &str, frames: &[Frame], units: Box<dyn Units>) -> Self {
+        let mut sorted: Vec<(&Frame, u64)> = frames.iter().zip(0..).collect();
+        sorted.retain(|(frame, _)| frame.count > 0);
+        sorted.sort_by(|one, two| range_of(one.0).cmp(&range_of(two.0)));
+        SortedParts {
+            name: name.to_owned(),
+            units,
+            frames: sorted.iter().map(|(frame, _)| (*frame).clone()).collect(),
+            indexes: sorted.iter().map(|(_, index)| *index).collect(),
+        }
+    }
+
+    pub(super) fn check(&self, at: usize) -> Result<()> {
+        let checked = self.units.check(self.indexes[at]);
+        checked.map_err(|error| self.blame(error, at))
+    }
+
+    fn blame(&self, error: Error, at: usize) -> Error {
+        let error = match error.kind() {
+            Kind::NotFound => error.with_kind(Kind::Difference),
+            _ => error,
+        };
+        error.within(format_args!("`{}/{}`", self.name, self.frames[at].path))
+    }
+}
+
+/// A place in sorted parts.
+#[derive(Default)]
+struct PartCursor {
+    /// The number of parts that were opened or passed.
+    next: usize,
+    reader: Option<Box<dyn UnitReader>>,
+}
+
+impl PartCursor {
+    /// The next objects; `None` if no further part has keys of the range.
+    fn take(&mut self, parts: &SortedParts, range: &Range, most: Budget) -> Result<Option<Taken>> {
+        loop {
+            if let Some(reader) = &mut self.reader {
+                let taken = reader.take(most);
+                let taken = taken.map_err(|error| parts.blame(error, self.next - 1))?;
+                if !taken.keys.is_empty() {
+                    return Ok(Some(taken));
+                }
+                self.reader = None;
+            }
+            let touched = touched(&parts.frames, range);
+            let at = self.next.max(touched.start);
+            if at >= touched.end {
+                return Ok(None);
+            }
+            let reader = parts.units.read(parts.indexes[at]);
+            self.reader = Some(reader.map_err(|error| parts.blame(error, at))?);
+            self.next = at + 1;
+        }
+    }
+}
+
+/// The objects of the base.
+#[derive(Default)]
+pub(super) struct Kept {
+    parts: PartCursor,
+    page: Option<Arc<Taken>>,
+    /// The place of the next object in the page.
+    at: usize,
+}
+
+impl Kept {
+    fn key(&self) -> Option<&Key> {
+        self.page.as_ref()?.keys.get(self.at)
+    }
+
+    pub fn is_at_end_of_page(&self) -> bool {
+        self.key().is_none()
+    }
+
+    /// The next key in the range.
+    pub fn peek(
+        &mut self,
+        base: &SortedParts,
+        range: &Range,
+        most: Budget,
+    ) -> Result<Option<&Key>> {
+        loop {
+            match self.key() {
+                Some(key) if key < range.start() => self.pass(),
+                Some(_) => break,
+                None => {
+                    self.page = self.parts.take(base, range, most)?.map(Arc::new);
+                    self.at = 0;
+                    if self.page.is_none() {
+                        break;
+                    }
+                }
+            }
+        }
+        Ok(self.key().filter(|key| *key <= range.end()))
+    }
+
+    pub fn show_in(&self, page: &mut Interleaved) {
+        if let Some(base) = &self.page {
+            page.show(base, self.at);
+        }
+    }
+
+    pub fn pass(&mut self) {
+        self.at += 1;
+    }
+}
+
+/// The objects that the differential stores.
+#[derive(Default)]
+pub(super) struct Changed {
+    parts: PartCursor,
+    objects: VecDeque<Object>,
+}
+
+impl Changed {
+    /// The next key in the range.
+    pub fn peek(&mut self, parts: &SortedParts, range: &Range) -> Result<Option<&Key>> {
+        loop {
+            match self.objects.front() {
+                Some(object) if object.key < *range.start() => drop(self.objects.pop_front()),
+                Some(_) => break,
+                None => match self.parts.take(parts, range, CHANGED)? {
+                    Some(taken) => self.objects = Object::all_of(&*taken.objects)?.into(),
+                    None => break,
+                },
+            }
+        }
+        let key = self.objects.front().map(|object| &object.key);
+        Ok(key.filter(|key| *key <= range.end()))
+    }
+
+    pub fn move_to(&mut self, page: &mut Interleaved) {
+        if let Some(object) = self.objects.pop_front() {
+            page.insert(object);
+        }
+    }
+}
+
+/// The keys of the base that are gone.
+#[derive(Default)]
+pub(super) struct Deleted {
+    /// The file that `keys` are from.
+    file: Option<usize>,
+    keys: Vec<Key>,
+}
+
+impl Deleted {
+    pub fn has(&mut self, sources: &Sources, key: &Key) -> Result<bool> {
+        let Some(at) = touched(&sources.deleted, &(key.clone()..=key.clone())).next() else {
+            return Ok(false);
+        };
+        if self.file != Some(at) {
+            self.keys = (sources.read_keys)(&sources.deleted[at])?;
+            self.file = Some(at);
+        }
+        Ok(self.keys.binary_search(key).is_ok())
+    }
+}

@@ -1,0 +1,397 @@
+//! Reads a folder of version 2.0: first what is in the clear, and with a key the rest.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+
+use super::{
+    DELETED, DELETED_HEADING, INDEX, IndexHead, MANIFEST, Manifest, SCHEMA, TableOfContents,
+    file_name,
+};
+use crate::archive::encryption::{ENDING, PrivateKey, keyring};
+use crate::archive::features::Outline;
+use crate::archive::header::{Contents, Header};
+use crate::archive::index::Index;
+use crate::archive::layout::differential::{Differential, SortedParts, Sources};
+use crate::archive::layout::encrypted::Encrypted;
+use crate::archive::layout::folder::Folder;
+use crate::archive::layout::folder::manifest::{Head, parts_bytes, read_all, split_manifest};
+use crate::archive::layout::folder::part_format::PartFormat;
+use crate::archive::layout::folder::parts::listed;
+use crate::archive::layout::sealed_units::{Decode, SealedUnits};
+use crate::archive::layout::{Found, Location, UnitReader, Units};
+use crate::archive::trailer::{Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
+use crate::error::{Error, Kind, Result};
+use crate::model::{Definition, Key, ObjectId, Tenant};
+use crate::storage::small_file::read_bytes;
+use crate::storage::{Local, Storage as _};
+
+/// No key file is longer, even for thousands of recipients.
+const LONGEST_KEY_FILE: u64 = 1 << 20;
+
+/// The seal over `metadata.json` and the manifest up to its seal. The manifest has the checksums of all other files.
+pub(super) fn seal(metadata: &[u8], manifest: &[u8]) -> [u8; 32] {
+    let mut hasher = blake3::Hasher::new();
+    *hasher
+        .update(metadata)
+        .update(manifest)
+        .finalize()
+        .as_bytes()
+}
+
+/// What a finished archive shows without a key.
+pub(crate) struct Envelope {
+    at: Location,
+    header: Header,
+    format: Arc<dyn PartFormat>,
+    manifest: Manifest,
+    pub seal: String,
+    pub outline: Outline,
+    bytes: u64,
+    /// The first file that is missing or has another length.
+    flaw: Option<String>,
+    /// True if a subfolder has files that do not count.
+    pub has_strays: bool,
+}
+
+impl Envelope {
+    /// Reads the manifest and checks the seal.
+    pub(in crate::archive) fn read(at: &Location, head: Head, format: Folder) -> Result<Self> {
+        let bytes = read_all(at, MANIFEST).map_err(|error| match error.kind() {
+            Kind::NotFound => damaged("the folder has no `manifest.json`: it is unfinished"),
+            _ => error,
+        })?;
+        let text = String::from_utf8(bytes).map_err(|_| broken_seal())?;
+        let (body, said) = split_manifest(&text).ok_or_else(broken_seal)?;
+        if seal(&head.metadata, body.as_bytes()) != said {
+            return Err(broken_seal());
+        }
+        let mut manifest: Manifest = parse(format!("{body}}}").as_bytes(), MANIFEST)?;
+        manifest.outline = manifest.outline.checked()?;
+        let mut header = head.header;
+        (header.finished, header.resumed) = (manifest.finished.parse().ok(), manifest.resumed);
+        if header.contents == Contents::Full {
+            header.object_count = manifest.outline.object_count;
+        }
+        let files = &manifest.outline.integrity.frames;
+        let mut found: BTreeMap<String, u64> = at.storage.list(&at.key)?.into_iter().collect();
+        let key_files = key_files(found.keys());
+        for folder in [format.0.folder(), INDEX, DELETED] {
+            if found.remove(folder).is_some() {
+                found.extend(listed(at, folder)?);
+            }
+        }
+        let mut flaws =
+            files
+                .iter()
+                .filter_map(|Frame { path, length, .. }| match found.remove(path) {
+                    Some(actual) if actual == *length => None,
+                    Some(actual) => Some(format!("`{path}` has {actual} bytes, expected {length}")),
+                    None => Some(format!("`{path}` is missing")),
+                });
+        let flaw = flaws.next();
+        Ok(Envelope {
+            at: at.clone(),
+            header,
+            format: format.0,
+            seal: hex(&said),
+            outline: Outline {
+                features: head.features.unwrap_or_default(),
+                changes: manifest.changes,
+                key_files,
+            },
+            bytes: parts_bytes(&manifest.outline) + (head.metadata.len() + text.len()) as u64,
+            flaw,
+            has_strays: found.keys().any(|path| path.contains('/')),
+            manifest,
+        })
+    }
+
+    /// Refuses an archive that has lost a file.
+    pub(in crate::archive) fn whole(self) -> Result<Self> {
+        match &self.flaw {
+            Some(flaw) => Err(damaged(flaw).with_salvage_hint(
+                "use an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`",
+            )),
+            None => Ok(self),
+        }
+    }
+
+    /// All files that count.
+    pub fn files(&self) -> &[Frame] {
+        &self.manifest.outline.integrity.frames
+    }
+
+    pub(in crate::archive) fn check(&self, file: &Frame) -> Result<()> {
+        self.stored(file).map(drop)
+    }
+
+    /// The stored bytes of a file, with the right checksum.
+    fn stored(&self, file: &Frame) -> Result<Vec<u8>> {
+        let path = &file.path;
+        let key = self.at.within(path);
+        match read_bytes(
+            &*self.at.storage,
+            &key,
+            file.length.min(MAX_CONTENTS as u64),
+        )? {
+            Some(bytes) if *blake3::hash(&bytes).as_bytes() == file.blake3.0 => Ok(bytes),
+            Some(_) => Err(damaged(format!("`{path}` is damaged"))),
+            None => Err(damaged(format!("`{path}` is missing"))),
+        }
+    }
+
+    /// The content of a file.
+    fn content(&self, path: &str, key: Option<&PrivateKey>) -> Result<Vec<u8>> {
+        let file = self.files().iter().find(|file| file.path == path);
+        let file = file.ok_or_else(|| damaged(format!("`{path}` is not in the manifest")))?;
+        let (stored, mut plain) = (self.stored(file)?, Vec::new());
+        let Some(key) = key else { return Ok(stored) };
+        let decrypted = key.decrypt(&stored, &mut plain);
+        decrypted.map_err(|error| error.within(format_args!("`{path}`")))?;
+        Ok(plain)
+    }
+
+    /// Its private key; `None` if it is not encrypted.
+    pub fn key(&self) -> Result<Option<PrivateKey>> {
+        let Some(encryption) = &self.outline.features.encryption else {
+            return Ok(None);
+        };
+        // A damaged key file must not look like a wrong key.
+        let checked = |error| {
+            let mut files = self.files().iter();
+            let own = files.find(|file| self.outline.key_files.contains(&file.path));
+            own.and_then(|file| self.check(file).err()).unwrap_or(error)
+        };
+        let files = || read_key_files(&self.at);
+        keyring::unlock(encryption, files)
+            .map(Some)
+            .map_err(checked)
+    }
+
+    /// The archive as far as it is in the clear: its units are its files, which can be checked but not read.
+    pub(in crate::archive) fn found(self) -> Found {
+        let outline = Arc::new(self.manifest.outline.clone());
+        let decode: Decode = Box::new(|_, _, _| Err(keyring::locked()));
+        let units = SealedUnits::new(&self.at, &outline, decode);
+        let header = self.header.clone();
+        Enveloped::found(Arc::new(self), (header, outline), Box::new(units), false)
+    }
+
+    /// Decrypts the definition and the table of contents.
+    pub(in crate::archive) fn unlock(self) -> Result<Unlocked> {
+        let key = self.key()?;
+        let path = &self.manifest.contents;
+        let mut contents: TableOfContents = parse(&self.content(path, key.as_ref())?, path)?;
+        contents.state = contents.state.checked()?;
+        let counted: BTreeSet<_> = self.files().iter().map(|it| &it.path).collect();
+        let parts = match self.outline.features.base {
+            None => &contents.state.integrity.frames,
+            Some(_) => &contents.parts,
+        };
+        if contents.state.frame_count() != self.manifest.outline.object_count
+            || contents.state.object_count != self.manifest.outline.object_count
+            || parts.iter().any(|part| !counted.contains(&part.path))
+        {
+            return Err(broken_seal());
+        }
+        let mut header = self.header.clone();
+        header.options = contents.options.clone();
+        if key.is_some() {
+            let schema = self.content(&format!("{SCHEMA}{ENDING}"), key.as_ref())?;
+            header.definition = Definition::parse(String::from_utf8_lossy(&schema).into_owned())?;
+        }
+        Ok(Unlocked {
+            envelope: Arc::new(self),
+            header,
+            contents,
+            key,
+        })
+    }
+
+    /// The index of a base, from the folder `copy` if that has it.
+    pub(in crate::archive) fn index(self: Arc<Self>, copy: &Path) -> Result<BaseIndex> {
+        let path = self.manifest.index.clone();
+        let path = path.ok_or_else(|| damaged("it has no index"))?;
+        let (copy, encryption) = (Local::at(copy), &self.outline.features.encryption);
+        let load: Box<dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync> =
+            if copy.exists(file_name(&path))? {
+                Box::new(move |path| {
+                    let bytes = read_bytes(&copy, file_name(path), MAX_CONTENTS as u64)?;
+                    bytes.ok_or_else(|| damaged(format!("the local copy of `{path}` is missing")))
+                })
+            } else {
+                let index_key = encryption.as_ref().and_then(|it| it.index_key.as_deref());
+                let key = match index_key.and_then(keyring::known) {
+                    Some(key) => Some(key),
+                    None => self.key()?,
+                };
+                Box::new(move |path| self.content(path, key.as_ref()))
+            };
+        let head: IndexHead = parse(&load(&path)?, &path)?;
+        Ok(BaseIndex {
+            read_after: head.read_after,
+            definition: head.definition,
+            entries: Index::new(head.files, load),
+        })
+    }
+}
+
+/// The versions of the objects in a base.
+pub(crate) struct BaseIndex {
+    /// The server's time before the first object was read, in Unix milliseconds.
+    pub read_after: i64,
+    /// The definition that the hashes belong to; `None` if it changed during the backup.
+    pub definition: Option<Definition>,
+    pub entries: Index,
+}
+
+fn key_files<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
+    let is_key = |name: &&String| name.starts_with("key") && name.ends_with(ENDING);
+    names.filter(is_key).cloned().collect()
+}
+
+/// The names and contents of the key files of an archive, which may be unfinished.
+pub(in crate::archive) fn read_key_files(at: &Location) -> Result<Vec<(String, Vec<u8>)>> {
+    let names = at.storage.list(&at.key)?;
+    let read = |name: String| {
+        let bytes = read_bytes(&*at.storage, &at.within(&name), LONGEST_KEY_FILE)?;
+        Ok((name, bytes.unwrap_or_default()))
+    };
+    let files = key_files(names.iter().map(|(name, _)| name));
+    files.into_iter().map(read).collect()
+}
+
+/// An archive whose objects can be read.
+pub(in crate::archive) struct Unlocked {
+    envelope: Arc<Envelope>,
+    header: Header,
+    contents: TableOfContents,
+    key: Option<PrivateKey>,
+}
+
+impl Unlocked {
+    fn units(&self, parts: &Arc<Trailer>) -> Box<dyn Units> {
+        let (header, plain) = (self.header.clone(), self.envelope.format.clone());
+        let format: Arc<dyn PartFormat> = match self.envelope.outline.features.encryption.clone() {
+            None => plain,
+            Some(encryption) => Arc::new(Encrypted {
+                plain,
+                encryption,
+                key: self.key.clone(),
+            }),
+        };
+        let decode: Decode =
+            Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));
+        Box::new(SealedUnits::new(&self.envelope.at, parts, decode))
+    }
+
+    fn sorted(&self, parts: &[Frame]) -> SortedParts {
+        let mut trailer = self.envelope.manifest.outline.clone();
+        trailer.integrity.frames = parts.to_vec();
+        SortedParts::new(&self.envelope.at.key, parts, self.units(&Arc::new(trailer)))
+    }
+
+    /// The whole state. A differential needs its `base`.
+    pub fn found(self, base: Option<Unlocked>) -> Found {
+        let state = Arc::new(self.contents.state.clone());
+        let units = match base {
+            None => self.units(&state),
+            Some(base) => {
+                let (envelope, key) = (self.envelope.clone(), self.key.clone());
+                let mut deleted = self.contents.deleted.clone();
+                deleted.retain(|file| file.count > 0);
+                let sources = Sources {
+                    base: base.sorted(&base.contents.state.integrity.frames),
+                    changed: self.sorted(&self.contents.parts),
+                    deleted,
+                    read_keys: Box::new(move |file| {
+                        deleted_keys(&envelope.content(&file.path, key.as_ref())?)
+                    }),
+                };
+                Box::new(Differential::new(state.clone(), sources))
+            }
+        };
+        Enveloped::found(self.envelope, (self.header, state), units, true)
+    }
+}
+
+fn deleted_keys(bytes: &[u8]) -> Result<Vec<Key>> {
+    let key = |line: &str| {
+        let (id, tenant) = line.split_once('/').unwrap_or((line, ""));
+        let (tenant, id) = (Tenant::named(tenant), ObjectId::parse(id).ok()?);
+        Some(Key { tenant, id })
+    };
+    let text = std::str::from_utf8(bytes).ok();
+    let lines = text.and_then(|text| text.strip_prefix(DELETED_HEADING));
+    let keys = lines.and_then(|lines| lines.lines().map(key).collect());
+    keys.ok_or_else(|| damaged("a file of deleted keys is invalid"))
+}
+
+/// Units with the envelope of their archive.
+struct Enveloped {
+    envelope: Arc<Envelope>,
+    units: Box<dyn Units>,
+    is_readable: bool,
+}
+
+impl Enveloped {
+    fn found(
+        envelope: Arc<Envelope>,
+        (header, trailer): (Header, Arc<Trailer>),
+        units: Box<dyn Units>,
+        is_readable: bool,
+    ) -> Found {
+        Found {
+            header,
+            hash: envelope.seal.clone(),
+            object_count: trailer.object_count,
+            bytes: envelope.bytes,
+            doubt: trailer.doubt(),
+            foreign: None,
+            trailer: Some(trailer),
+            units: Box::new(Enveloped {
+                envelope,
+                units,
+                is_readable,
+            }),
+        }
+    }
+}
+
+impl Units for Enveloped {
+    fn count(&self) -> u64 {
+        self.units.count()
+    }
+
+    fn objects(&self, index: u64) -> Option<u64> {
+        self.units.objects(index)
+    }
+
+    fn check(&self, index: u64) -> Result<()> {
+        self.units.check(index)
+    }
+
+    fn envelope(&self) -> Option<&Arc<Envelope>> {
+        Some(&self.envelope)
+    }
+
+    fn is_readable(&self) -> bool {
+        self.is_readable
+    }
+
+    fn read(&self, index: u64) -> Result<Box<dyn UnitReader>> {
+        self.units.read(index)
+    }
+}
+
+fn parse<T: DeserializeOwned>(bytes: &[u8], path: &str) -> Result<T> {
+    // The parser's message may quote what was decrypted.
+    serde_json::from_slice(bytes).map_err(|_| damaged(format!("`{path}` is invalid")))
+}
+
+fn damaged(message: impl Into<String>) -> Error {
+    Error::new(Kind::Difference, message)
+}

@@ -1,0 +1,78 @@
+//! Folders of version 2.0: bases, differentials and encrypted archives.
+//!
+//! Two files are always in the clear. `metadata.json` is written at the start and never again. `manifest.json` is written
+//! once, at the end: it lists every other file with its checksum, and it alone says which files count. That is enough to
+//! list an archive and to check every stored byte. The definition, the table of contents and all files with keys or objects
+//! are inside this [`Envelope`], and are encrypted if the archive is.
+
+mod envelope;
+mod opening;
+mod writing;
+
+use serde::{Deserialize, Serialize};
+
+pub(crate) use envelope::{BaseIndex, Envelope};
+pub(in crate::archive) use envelope::{Unlocked, read_key_files};
+pub(crate) use opening::Opening;
+pub(in crate::archive) use writing::Version2;
+
+use crate::archive::features::Changes;
+use crate::archive::header::Options;
+use crate::archive::index::IndexFile;
+use crate::archive::trailer::{Frame, Trailer};
+use crate::model::Definition;
+
+const MANIFEST: &str = "manifest.json";
+const SCHEMA: &str = "schema.json";
+
+/// The subfolder with the index of a base.
+const INDEX: &str = "index";
+
+/// The subfolder with the deleted keys of a differential, and the first line of its files.
+const DELETED: &str = "deleted";
+const DELETED_HEADING: &str = "key\n";
+
+/// `manifest.json`, without its seal.
+#[derive(Serialize, Deserialize)]
+struct Manifest {
+    version: String,
+    finished: String,
+    resumed: u32,
+    /// The path of the [`TableOfContents`].
+    contents: String,
+    /// The path of the [`IndexHead`] of a base.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    index: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    changes: Option<Changes>,
+    /// The table of contents without anything secret. Its frames are all files, and only parts have a count.
+    outline: Trailer,
+}
+
+#[derive(Serialize, Deserialize)]
+struct TableOfContents {
+    /// Those in `metadata.json` hide what they name if the archive is encrypted.
+    options: Options,
+    /// Describes the whole state. The frames of a differential are ranges of keys, and no files.
+    state: Trailer,
+    /// The parts of a differential.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    parts: Vec<Frame>,
+    /// Its files with deleted keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    deleted: Vec<Frame>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct IndexHead {
+    /// The server's time before the first object was read, in Unix milliseconds.
+    read_after: i64,
+    /// The definition that the hashes belong to; `None` if it changed during the backup.
+    definition: Option<Definition>,
+    files: Vec<IndexFile>,
+}
+
+/// The name of a file without its folder.
+fn file_name(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(_, name)| name)
+}

@@ -1,0 +1,144 @@
+//! How an archive of version 2.0 begins, and what it shows without a key.
+
+use serde::{Deserialize, Serialize};
+
+use super::SCHEMA;
+use crate::archive::assurance::Assurance;
+use crate::archive::encryption::ENDING;
+use crate::archive::features::Features;
+use crate::archive::header::{Header, Options};
+use crate::archive::tenants::tenants_hash;
+use crate::archive::trailer::{Frame, Integrity, TenantState, Trailer};
+use crate::error::Result;
+use crate::format::Codec;
+use crate::model::Definition;
+use crate::storage::small_file::to_bytes;
+
+/// Everything that is written at the start. Keys and encrypted bytes are random, so a job keeps this for its later runs.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Opening {
+    metadata: String,
+    definition: String,
+    pub features: Features,
+    /// The files besides `metadata.json`, with their paths.
+    pub(super) files: Vec<(String, Vec<u8>)>,
+    /// For a base: the server's time before the first object is read, in Unix milliseconds.
+    pub read_after: i64,
+}
+
+impl Opening {
+    /// `key_files` belong to the encryption of the features, if they have one.
+    pub fn new(
+        header: &Header,
+        (format, codec): (&str, Codec),
+        features: Features,
+        key_files: Vec<(String, Vec<u8>)>,
+    ) -> Result<Self> {
+        let mut header = header.initial();
+        header.options.format = format.to_owned();
+        header.options.compression = codec.name().to_owned();
+        let definition = header.definition.text().to_owned();
+        let schema = match &features.encryption {
+            None => (SCHEMA.to_owned(), definition.clone().into_bytes()),
+            Some(encryption) => (
+                format!("{SCHEMA}{ENDING}"),
+                encryption.encrypt(definition.as_bytes())?,
+            ),
+        };
+        let files = key_files.into_iter().chain([schema]).collect();
+        Ok(Opening {
+            metadata: header.metadata(false),
+            definition,
+            features,
+            files,
+            read_after: 0,
+        })
+    }
+
+    pub(in crate::archive) fn header(&self) -> Result<Header> {
+        Header::parse(&self.metadata, Definition::parse(self.definition.clone())?)
+    }
+}
+
+/// The text of `metadata.json`.
+pub(super) fn metadata(shown: &Header, features: &Features) -> Result<String> {
+    let features = String::from_utf8_lossy(&to_bytes(features)?).into_owned();
+    let (metadata, schema) = (shown.lasting_metadata(), shown.definition.text());
+    Ok(format!(
+        r#"{{"metadata":{metadata},"schema":{schema},"features":{features}}}"#
+    ))
+}
+
+/// The header as anybody may see it. An encrypted archive shows only whether two selections are equal.
+pub(super) fn shown_header(header: &Header, features: &Features) -> Result<Header> {
+    if features.encryption.is_none() {
+        return Ok(header.clone());
+    }
+    let options = &header.options;
+    let selection = (
+        &options.tenants,
+        &options.filter,
+        &options.ids,
+        &options.properties,
+    );
+    let is_whole = selection == (&Vec::new(), &None, &String::new(), &Vec::new());
+    let selection = serde_json::json!(selection).to_string();
+    let selection = format!("(encrypted: {})", &tenants_hash([selection.as_str()])[..8]);
+    let definition = serde_json::json!({"class": header.collection.as_str()}).to_string();
+    Ok(Header {
+        options: Options {
+            tenants: Vec::new(),
+            tenants_hash: String::new(),
+            skipped_tenants: hidden(&options.skipped_tenants),
+            filter: (!is_whole).then_some(selection),
+            ids: String::new(),
+            properties: Vec::new(),
+            ..options.clone()
+        },
+        definition: Definition::parse(definition)?,
+        ..header.clone()
+    })
+}
+
+/// The table of contents as anybody may see it, with `files` in the place of its frames.
+pub(super) fn outline(state: &Trailer, files: Vec<Frame>, features: &Features) -> Trailer {
+    let without_keys = |file: Frame| Frame {
+        first: None,
+        last: None,
+        ..file
+    };
+    let mut outline = Trailer {
+        object_count: state.object_count,
+        tenants: state.tenants.clone(),
+        other_tenants: state.other_tenants,
+        aliases: Vec::new(),
+        definition_at_end: None,
+        notes: Vec::from_iter(Assurance::among(&state.notes).map(|it| it.to_string())),
+        lost: state.lost,
+        doubts: state.doubts.clone(),
+        finished: None,
+        integrity: Integrity {
+            tenants: Vec::new(),
+            frames: files.into_iter().map(without_keys).collect(),
+            ..state.integrity
+        },
+    };
+    if features.encryption.is_some() {
+        // A tenant that is neither active nor inactive was not read, and so belongs to the selection.
+        let is_read = |it: &TenantState| matches!(it.status.as_str(), "HOT" | "COLD");
+        outline.tenants.retain(|tenant| !is_read(tenant));
+        let names: Vec<String> = outline.tenants.iter().map(|it| it.name.clone()).collect();
+        for (tenant, name) in outline.tenants.iter_mut().zip(hidden(&names)) {
+            tenant.name = name;
+        }
+        let doubt = "the archive is incomplete; its encrypted table of contents says why";
+        outline.doubts = Vec::from_iter(state.doubts.first().map(|_| doubt.to_owned()));
+    }
+    outline
+}
+
+/// One hash of all names in the place of each.
+fn hidden(names: &[String]) -> Vec<String> {
+    let hash = tenants_hash(names.iter().map(String::as_str));
+    vec![hash[..8].to_owned(); names.len()]
+}

@@ -1,0 +1,394 @@
+//! Writes a folder of version 2.0. Except for a repeated part, no file is ever written with other bytes than before.
+
+use std::sync::Arc;
+
+use super::opening::{self, Opening};
+use super::{
+    DELETED, DELETED_HEADING, Envelope, INDEX, IndexHead, MANIFEST, Manifest, TableOfContents,
+    file_name,
+};
+use crate::archive::encryption::{ENDING, Encryption};
+use crate::archive::features::{Base, Changes};
+use crate::archive::header::{Contents, Header, VERSION_2, spell};
+use crate::archive::index::{IndexWriter, Indexed};
+use crate::archive::layout::encrypted::Encrypted;
+use crate::archive::layout::folder::Folder;
+use crate::archive::layout::folder::manifest::read_head;
+use crate::archive::layout::folder::part_format::PartFormat;
+use crate::archive::layout::folder::parts::{check_written, frames, remove_unlisted};
+use crate::archive::layout::{Encoder, End, Found, Layout, Location, Placed, Sealed, UnitWriter};
+use crate::archive::trailer::{Frame, Hex, KeyText, Trailer, hex};
+use crate::archive::workspace::{List, Workspace};
+use crate::error::{Error, Kind, Result};
+use crate::format::{Codec, Digest, Tallies};
+use crate::job::{LaneId, Receipt};
+use crate::model::Key;
+use crate::storage::small_file::to_bytes;
+use crate::storage::{Local, Storage as _, Written};
+use crate::sync::Mutex;
+
+/// The number of deleted keys in a full file.
+const KEYS_PER_FILE: usize = 20_000;
+
+/// The layout of one archive.
+pub(in crate::archive) struct Version2 {
+    plain: Arc<dyn PartFormat>,
+    /// With the format of the stored parts.
+    parts: Folder,
+    opening: Opening,
+    /// The text of `metadata.json`, and the hash of the header in it.
+    metadata: String,
+    shown_hash: String,
+    /// Needed by bases and differentials.
+    workspace: Option<Workspace>,
+}
+
+impl Version2 {
+    pub fn new(plain: Folder, opening: Opening, workspace: Option<Workspace>) -> Result<Self> {
+        let shown = opening::shown_header(&opening.header()?, &opening.features)?;
+        let parts = match opening.features.encryption.clone() {
+            None => Folder(plain.0.clone()),
+            Some(encryption) => Folder(Arc::new(Encrypted {
+                plain: plain.0.clone(),
+                encryption,
+                key: None,
+            })),
+        };
+        Ok(Version2 {
+            plain: plain.0,
+            parts,
+            metadata: opening::metadata(&shown, &opening.features)?,
+            shown_hash: shown.hash(),
+            opening,
+            workspace,
+        })
+    }
+
+    fn workspace(&self) -> Result<&Workspace> {
+        let missing = || Error::new(Kind::Failed, "the archive was written without an index");
+        self.workspace.as_ref().ok_or_else(missing)
+    }
+
+    /// The parts of the receipts. An archive without objects gets an empty one, so that other programs find a part.
+    fn own_parts(
+        &self,
+        files: &mut Files<'_>,
+        header: &Header,
+        end: &End<'_>,
+    ) -> Result<Vec<Frame>> {
+        let format = &*self.parts.0;
+        let mut parts = frames(end.receipts, format);
+        check_written(files.at, format.folder(), &parts)?;
+        files.all.extend(parts.iter().cloned());
+        if parts.is_empty() && header.contents == Contents::Full {
+            let mut encoder = self.plain.encoder(header, 0)?;
+            let stem = format!("{}/part", format.folder());
+            parts.push(files.put((&stem, &self.plain.extension()), encoder.finish()?)?);
+        }
+        Ok(parts)
+    }
+
+    /// Writes the index of a base, and returns the path of its head.
+    fn put_index(&self, files: &mut Files<'_>, header: &Header, end: &End<'_>) -> Result<String> {
+        let workspace = self.workspace()?;
+        // Without an index key, a writer that has only public keys could not read it again.
+        let needs_copy = files.encryption.is_some_and(|it| it.index_key.is_none());
+        let copy = needs_copy.then(|| Local::at(workspace.index_copy()));
+        if let Some(copy) = &copy {
+            copy.remove("")?;
+            copy.make_folder("")?;
+        }
+        files.at.storage.make_folder(&files.at.within(INDEX))?;
+        let mut put = |name: (&str, &str), bytes: &[u8]| {
+            let path = files.put_with(Encryption::encrypt_index, name, bytes)?.path;
+            if let Some(copy) = &copy {
+                copy.put(file_name(&path), bytes)?;
+            }
+            Ok::<_, Error>(path)
+        };
+        let mut writer = IndexWriter::new(|_, bytes| put((&format!("{INDEX}/part"), ""), bytes));
+        for entry in workspace.stored(end.receipts) {
+            writer.add(entry?)?;
+        }
+        let is_unchanged = end.ending.definition_at_end.is_none();
+        let head = IndexHead {
+            read_after: self.opening.read_after,
+            definition: is_unchanged.then(|| header.definition.clone()),
+            files: writer.finish()?,
+        };
+        put((&format!("{INDEX}/head"), ".json"), &to_bytes(&head)?)
+    }
+
+    /// The table of contents of a differential's whole state, in ranges that are about as large as the parts of the base.
+    fn whole_state(&self, base: &Base, end: &End<'_>) -> Result<Trailer> {
+        let per_range = (base.objects / base.files.max(1)).max(1);
+        let (mut tallies, mut ranges) = (Tallies::default(), Vec::<Frame>::new());
+        for entry in self.workspace()?.state(end.receipts, true)? {
+            let Indexed { key, hash, .. } = entry?;
+            tallies.add(&key.tenant, 1, Digest(hash), None);
+            match ranges.last_mut().filter(|range| range.count < per_range) {
+                Some(range) => (range.count, range.last) = (range.count + 1, Some(KeyText(key))),
+                None => ranges.push(with_keys(file(String::new(), &[]), &[key])),
+            }
+        }
+        Ok(Trailer::of(&tallies, ranges, end.ending, true))
+    }
+
+    /// Writes the keys of the base that the differential neither keeps nor stores. There is at least one file.
+    fn put_deleted(&self, files: &mut Files<'_>, end: &End<'_>) -> Result<Vec<Frame>> {
+        let workspace = self.workspace()?;
+        files.at.storage.make_folder(&files.at.within(DELETED))?;
+        let mut put = |keys: &[Key]| {
+            let lines = keys.iter().map(|key| format!("{key}\n"));
+            let text = DELETED_HEADING.to_owned() + &lines.collect::<String>();
+            let file = files.put((&format!("{DELETED}/part"), ".csv"), text.as_bytes())?;
+            Ok::<_, Error>(with_keys(file, keys))
+        };
+        let (mut written, mut keys) = (Vec::new(), Vec::new());
+        let mut stored = workspace.stored(end.receipts);
+        let mut next = stored.next().transpose()?;
+        for outdated in workspace.list(List::Outdated)?.after(None) {
+            let key = outdated?.key;
+            while next.as_ref().is_some_and(|next| next.key < key) {
+                next = stored.next().transpose()?;
+            }
+            if next.as_ref().is_none_or(|next| next.key != key) {
+                keys.push(key);
+            }
+            if keys.len() == KEYS_PER_FILE {
+                written.push(put(&std::mem::take(&mut keys))?);
+            }
+        }
+        if !keys.is_empty() || written.is_empty() {
+            written.push(put(&keys)?);
+        }
+        Ok(written)
+    }
+
+    fn write_end(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<()> {
+        let (features, opened) = (&self.opening.features, self.opening.files.iter());
+        let mut files = Files {
+            at,
+            encryption: features.encryption.as_ref(),
+            all: opened.map(|(path, it)| file(path.clone(), it)).collect(),
+        };
+        let parts = self.own_parts(&mut files, header, end)?;
+        let mut contents = TableOfContents {
+            options: header.options.clone(),
+            state: Trailer::new(end.receipts, parts, end.ending, end.has_digest),
+            parts: Vec::new(),
+            deleted: Vec::new(),
+        };
+        let (mut index, mut changes) = (None, None);
+        if let Some(base) = &features.base {
+            let own = std::mem::replace(&mut contents.state, self.whole_state(base, end)?);
+            contents.state.integrity.rejected = own.integrity.rejected;
+            contents.parts = own.integrity.frames;
+            contents.deleted = self.put_deleted(&mut files, end)?;
+            changes = Some(Changes {
+                stored: own.object_count,
+                deleted: contents.deleted.iter().map(|file| file.count).sum(),
+                unchanged: contents.state.object_count - own.object_count,
+            });
+        } else if features.is_base() {
+            index = Some(self.put_index(&mut files, header, end)?);
+        }
+        let path = files
+            .put(("contents", ".json"), &to_bytes(&contents)?)?
+            .path;
+        let folders = [
+            Some(self.plain.folder()),
+            index.as_ref().map(|_| INDEX),
+            changes.map(|_| DELETED),
+        ];
+        for folder in folders.into_iter().flatten() {
+            remove_unlisted(at, folder, &files.all)?;
+        }
+        if let Some(workspace) = &self.workspace {
+            workspace.save_end(&contents.state, changes)?;
+        }
+        let manifest = to_bytes(&Manifest {
+            version: VERSION_2.to_owned(),
+            finished: spell(&end.ending.finished),
+            resumed: end.ending.resumed,
+            contents: path,
+            index,
+            changes,
+            outline: opening::outline(&contents.state, files.all, features),
+        })?;
+        let body = &manifest[..manifest.len() - 1];
+        let seal = super::envelope::seal(self.metadata.as_bytes(), body);
+        let end = format!(",\"seal\":\"{}\"}}\n", hex(&seal));
+        at.storage
+            .put(&at.within(MANIFEST), &[body, end.as_bytes()].concat())
+    }
+
+    fn indexing(&self, parts: Box<dyn UnitWriter>) -> Box<dyn UnitWriter> {
+        match self.workspace.clone() {
+            None => parts,
+            Some(workspace) => Box::new(Indexing {
+                parts,
+                workspace,
+                unsynced: Mutex::default(),
+            }),
+        }
+    }
+}
+
+impl Layout for Version2 {
+    fn name(&self) -> &'static str {
+        self.parts.name()
+    }
+
+    fn codec(&self) -> Codec {
+        self.parts.codec()
+    }
+
+    fn extension(&self) -> String {
+        self.parts.extension()
+    }
+
+    fn is_differential(&self) -> bool {
+        self.opening.features.base.is_some()
+    }
+
+    fn header_hash(&self, _: &Header) -> String {
+        self.shown_hash.clone()
+    }
+
+    fn begin(&self, at: &Location, header: &Header) -> Result<Box<dyn UnitWriter>> {
+        let storage = &at.storage;
+        storage.make_folder(&at.within(self.plain.folder()))?;
+        for (path, bytes) in &self.opening.files {
+            storage.put(&at.within(path), bytes)?;
+        }
+        // Written last, because this file marks the folder as ours.
+        storage.put(&at.within("metadata.json"), self.metadata.as_bytes())?;
+        storage.sync_folder("")?;
+        self.reopen(at, header, &[])
+    }
+
+    fn is_begun(&self, at: &Location) -> Result<bool> {
+        self.parts.is_begun(at)
+    }
+
+    fn reopen(
+        &self,
+        at: &Location,
+        header: &Header,
+        receipts: &[&Receipt],
+    ) -> Result<Box<dyn UnitWriter>> {
+        Ok(self.indexing(self.parts.reopen(at, header, receipts)?))
+    }
+
+    /// A manifest that is there is kept.
+    fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
+        if !at.storage.exists(&at.within(MANIFEST))? {
+            self.write_end(at, header, end)?;
+        }
+        let found = self.open(at)?;
+        Ok(Sealed {
+            seal: found.hash,
+            object_count: found.object_count,
+            bytes: found.bytes,
+        })
+    }
+
+    /// Opens only the envelope.
+    fn open(&self, at: &Location) -> Result<Found> {
+        let head = read_head(at)?.ok_or_else(|| {
+            let what = "`metadata.json` does not describe an archive";
+            Error::new(Kind::Difference, what)
+        })?;
+        let envelope = Envelope::read(at, head, Folder(self.plain.clone()))?;
+        Ok(envelope.whole()?.found())
+    }
+}
+
+/// The files of an archive that is being sealed.
+struct Files<'a> {
+    at: &'a Location,
+    encryption: Option<&'a Encryption>,
+    all: Vec<Frame>,
+}
+
+impl Files<'_> {
+    fn put(&mut self, name: (&str, &str), plain: &[u8]) -> Result<Frame> {
+        self.put_with(Encryption::encrypt, name, plain)
+    }
+
+    /// Writes a file durably. Its checksum is a part of its name, between the stem and the extension.
+    fn put_with(
+        &mut self,
+        encrypt: fn(&Encryption, &[u8]) -> Result<Vec<u8>>,
+        (stem, extension): (&str, &str),
+        plain: &[u8],
+    ) -> Result<Frame> {
+        let encrypted = self.encryption.map(|it| encrypt(it, plain)).transpose()?;
+        let ending = encrypted.as_ref().map_or("", |_| ENDING);
+        let stored = encrypted.as_deref().unwrap_or(plain);
+        let mut file = file(String::new(), stored);
+        file.path = format!("{stem}-{}{extension}{ending}", &hex(&file.blake3.0)[..16]);
+        self.at.check_space(file.length)?;
+        self.at.storage.put(&self.at.within(&file.path), stored)?;
+        self.all.push(file.clone());
+        Ok(file)
+    }
+}
+
+fn file(path: String, stored: &[u8]) -> Frame {
+    Frame {
+        path,
+        offset: 0,
+        length: stored.len() as u64,
+        count: 0,
+        first: None,
+        last: None,
+        blake3: Hex(*blake3::hash(stored).as_bytes()),
+    }
+}
+
+fn with_keys(file: Frame, keys: &[Key]) -> Frame {
+    Frame {
+        count: keys.len() as u64,
+        first: keys.first().cloned().map(KeyText),
+        last: keys.last().cloned().map(KeyText),
+        ..file
+    }
+}
+
+/// Writes parts to the archive, and their index to the workspace.
+struct Indexing {
+    parts: Box<dyn UnitWriter>,
+    workspace: Workspace,
+    unsynced: Mutex<Vec<Box<dyn Written>>>,
+}
+
+impl UnitWriter for Indexing {
+    fn encoder(&self, part_bytes: u64) -> Result<Box<dyn Encoder>> {
+        self.parts.encoder(part_bytes)
+    }
+
+    fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed> {
+        self.parts.place(lane, seq, stored)
+    }
+
+    fn wants_index(&self) -> bool {
+        true
+    }
+
+    fn index(&self, lane: LaneId, seq: u64, entries: &[Indexed]) -> Result<()> {
+        let written = self.workspace.write_batch((lane, seq), entries)?;
+        self.unsynced.lock().push(written);
+        Ok(())
+    }
+
+    fn sync(&self) -> Result<()> {
+        let files = std::mem::take(&mut *self.unsynced.lock());
+        files.iter().try_for_each(|file| file.sync())?;
+        if !files.is_empty() {
+            self.workspace.sync()?;
+        }
+        self.parts.sync()
+    }
+}

@@ -1,0 +1,54 @@
+//! What it takes to save an encrypted archive into another encrypted one.
+
+use crate::archive::encryption::{ENDING, Encryption, PrivateKey, keyring};
+use crate::archive::features::Features;
+use crate::archive::header::Header;
+use crate::archive::layout::Location;
+use crate::archive::layout::folder::manifest::read_all;
+use crate::archive::layout::folder::version_2::{Opening, read_key_files};
+use crate::error::Result;
+use crate::format::Codec;
+use crate::model::Definition;
+
+/// The key pair of an archive, and its key files.
+pub(super) struct Secret {
+    encryption: Encryption,
+    key: PrivateKey,
+    key_files: Vec<(String, Vec<u8>)>,
+}
+
+impl Secret {
+    pub fn of(at: &Location, encryption: Encryption) -> Result<Self> {
+        let key_files = read_key_files(at)?;
+        Ok(Secret {
+            key: keyring::unlock(&encryption, || Ok(key_files.clone()))?,
+            encryption,
+            key_files,
+        })
+    }
+
+    pub fn definition(&self, at: &Location) -> Result<Definition> {
+        let mut text = Vec::new();
+        let stored = read_all(at, &format!("schema.json{ENDING}"))?;
+        let decrypted = self.key.decrypt(&stored, &mut text);
+        decrypted.map_err(|error| error.within("its definition"))?;
+        Definition::parse(String::from_utf8_lossy(&text).into_owned())
+    }
+
+    /// The content of a file up to its first damage.
+    pub fn decrypt_intact(&self, stored: &[u8]) -> Vec<u8> {
+        let mut plain = Vec::new();
+        // The caller counts the objects that are missing.
+        let _ = self.key.decrypt(stored, &mut plain);
+        plain
+    }
+
+    /// The start of an archive that the same keys open.
+    pub fn opening(&self, header: &Header, spelling: (&str, Codec)) -> Result<Opening> {
+        let features = Features {
+            encryption: Some(self.encryption.clone()),
+            ..Features::default()
+        };
+        Opening::new(header, spelling, features, self.key_files.clone())
+    }
+}

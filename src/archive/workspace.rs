@@ -1,0 +1,163 @@
+//! The local files of the job that writes an archive of version 2.0.
+//!
+//! The writer may have no key to read its own archive, and it may not change what it has written there. So it keeps here
+//! what it needs again: how the archive began, and the index of its objects.
+
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::features::Changes;
+use super::index::{self, Entries, Index, IndexFile, IndexWriter, Indexed};
+use super::trailer::{KeyText, MAX_CONTENTS, Trailer};
+use crate::error::{Error, Kind, Result};
+use crate::job::{LaneId, Receipt};
+use crate::storage::small_file::{read_bytes, to_bytes};
+use crate::storage::{Local, Storage as _, Written};
+
+/// The lists that a differential makes before it reads objects.
+#[derive(Clone, Copy)]
+pub(crate) enum List {
+    /// The entries of the base that still hold.
+    Unchanged,
+    /// The other entries of the base.
+    Outdated,
+    /// The objects to read.
+    Wanted,
+}
+
+impl List {
+    fn name(self) -> &'static str {
+        match self {
+            List::Unchanged => "unchanged",
+            List::Outdated => "outdated",
+            List::Wanted => "wanted",
+        }
+    }
+}
+
+/// The folder for a readable copy of the index of an encrypted base.
+const INDEX_COPY: &str = "index";
+
+const STATE: &str = "state";
+const CHANGES: &str = "changes";
+
+/// A local folder.
+#[derive(Clone)]
+pub(crate) struct Workspace(Local);
+
+impl Workspace {
+    /// Does not create the folder.
+    pub fn at(path: &Path) -> Self {
+        Workspace(Local::at(path))
+    }
+
+    /// Writes a file durably.
+    pub fn save(&self, name: &str, value: &impl Serialize) -> Result<()> {
+        self.0.make_folder("")?;
+        self.0.put(name, &to_bytes(value)?)
+    }
+
+    pub fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+        let bytes = read_bytes(&self.0, name, MAX_CONTENTS as u64)?;
+        let value = bytes.map(|bytes| serde_json::from_slice(&bytes));
+        value.transpose().map_err(|_| self.damaged(name))
+    }
+
+    /// Like [`Workspace::load`], for a file that the job has written.
+    pub fn require<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
+        self.load(name)?.ok_or_else(|| self.damaged(name))
+    }
+
+    fn damaged(&self, name: &str) -> Error {
+        let message = format!("`{}` is missing or damaged", self.0.path(name).display());
+        Error::new(Kind::JournalDamaged, message).with_hint("pass --restart to start over")
+    }
+
+    /// A writer for a list. The list exists after [`Workspace::keep`].
+    pub fn writer(&self, list: List) -> Result<IndexWriter<'_>> {
+        self.0.make_folder("")?;
+        Ok(IndexWriter::new(move |number, bytes| {
+            let name = format!("{}-{number}", list.name());
+            self.0.put(&name, bytes).map(|()| name)
+        }))
+    }
+
+    pub fn keep(&self, list: List, writer: IndexWriter<'_>) -> Result<()> {
+        self.save(list.name(), &writer.finish()?)
+    }
+
+    pub fn list(&self, list: List) -> Result<Index> {
+        Ok(self.index(self.require(list.name())?))
+    }
+
+    fn index(&self, files: Vec<IndexFile>) -> Index {
+        let workspace = self.clone();
+        Index::new(files, move |name| {
+            let bytes = read_bytes(&workspace.0, name, MAX_CONTENTS as u64)?;
+            bytes.ok_or_else(|| workspace.damaged(name))
+        })
+    }
+
+    /// Writes the entries of a batch. They are durable after [`Written::sync`] and [`Workspace::sync`].
+    pub(super) fn write_batch(
+        &self,
+        (lane, seq): (LaneId, u64),
+        entries: &[Indexed],
+    ) -> Result<Box<dyn Written>> {
+        self.0.write(&batch(lane, seq), &index::encode(entries)?)
+    }
+
+    pub(super) fn sync(&self) -> Result<()> {
+        self.0.sync_folder("")
+    }
+
+    /// The entries of the batches with these receipts. The lanes of a backup do not overlap.
+    pub(super) fn stored(&self, receipts: &[&Receipt]) -> Entries {
+        let file = |receipt: &&Receipt| {
+            let (_, last) = receipt.span.clone()?;
+            Some(IndexFile {
+                name: batch(receipt.lane, receipt.seq),
+                last: KeyText(last),
+            })
+        };
+        let mut files: Vec<IndexFile> = receipts.iter().filter_map(file).collect();
+        files.sort_by(|one, two| one.last.0.cmp(&two.last.0));
+        self.index(files).after(None)
+    }
+
+    /// The entries of all objects that the archive restores.
+    pub fn state(&self, receipts: &[&Receipt], is_differential: bool) -> Result<Entries> {
+        let stored = self.stored(receipts);
+        if !is_differential {
+            return Ok(stored);
+        }
+        let unchanged = self.list(List::Unchanged)?.after(None);
+        Ok(index::merged(stored, unchanged))
+    }
+
+    pub(super) fn save_end(&self, state: &Trailer, changes: Option<Changes>) -> Result<()> {
+        changes.map_or(Ok(()), |changes| self.save(CHANGES, &changes))?;
+        self.save(STATE, state)
+    }
+
+    /// What a sealed differential holds itself.
+    pub fn sealed_changes(&self) -> Result<Changes> {
+        self.require(CHANGES)
+    }
+
+    /// The table of contents of the sealed archive.
+    pub fn sealed_state(&self) -> Result<Trailer> {
+        self.require(STATE)
+    }
+
+    /// The readable copy of the index of an encrypted base. It is there once the archive is sealed.
+    pub fn index_copy(&self) -> PathBuf {
+        self.0.path(INDEX_COPY)
+    }
+}
+
+fn batch(lane: LaneId, seq: u64) -> String {
+    format!("batch-{lane}-{seq}")
+}

@@ -1,0 +1,270 @@
+//! `--differential`: finds out what differs from the base, before the archive is created.
+//!
+//! The survey lists the keys and update times of the collection and merges them with the index of the base. An object has
+//! changed if its time is another one, whatever any clock says. The result is three lists in the workspace; the objects pass
+//! then reads the wanted objects by their ids. An object of the base that is outdated and not read again is deleted.
+
+mod wanted;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::archive::{Base, BaseIndex, IndexWriter, Indexed, List};
+use crate::commands::backup::job::Backup;
+use crate::commands::backup::lineage::{open_base, workspace};
+use crate::commands::backup::versions::{LiveVersion, hashed};
+use crate::commands::key_merge::{KeyMerge, Pair};
+use crate::count::{counted, grouped};
+use crate::error::{Kind, Reaction, Result};
+use crate::event::Event;
+use crate::format::Shape;
+use crate::job::Job;
+use crate::model::{Definition, Key};
+
+const FILE: &str = "survey";
+
+/// The number of objects that are judged together.
+const GROUP: usize = 1_000;
+
+/// What the lists of a differential hold.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Survey {
+    /// The objects in tenants that were active before, selected or not.
+    pub listed: u64,
+    pub unchanged: u64,
+    pub wanted: u64,
+}
+
+/// A survey, or why the archive is a full one.
+pub(super) type Surveyed = Result<Survey, String>;
+
+/// How an object compares with the base.
+enum State {
+    Unchanged(Indexed),
+    /// It has the time of the base, but may have been written again within that millisecond.
+    Doubtful(Indexed),
+    Changed(Indexed),
+    New(Key),
+    Missing(Indexed),
+}
+
+impl State {
+    fn of(key: Key, pair: Pair<Indexed, LiveVersion>, read_after: i64) -> Self {
+        match pair {
+            Pair::First(old) => State::Missing(old),
+            Pair::Second(_) => State::New(key),
+            Pair::Both(old, now) => match now.hash {
+                _ if now.times.updated != old.updated => State::Changed(old),
+                Some(hash) if hash != old.hash => State::Changed(old),
+                None if old.updated >= read_after || old.updated == 0 => State::Doubtful(old),
+                _ => State::Unchanged(old),
+            },
+        }
+    }
+
+    fn is_change(&self) -> bool {
+        !matches!(self, State::Unchanged(_) | State::Doubtful(_))
+    }
+}
+
+struct Lists<'a> {
+    unchanged: IndexWriter<'a>,
+    outdated: IndexWriter<'a>,
+    wanted: IndexWriter<'a>,
+    survey: Survey,
+}
+
+impl Lists<'_> {
+    fn want(&mut self, key: Key) -> Result<()> {
+        let (updated, hash) = (0, [0; 32]);
+        self.survey.wanted += 1;
+        self.wanted.add(Indexed { key, updated, hash })
+    }
+}
+
+impl Backup<'_> {
+    /// The result of [`Backup::survey`]; `None` without `--differential`.
+    pub(super) fn surveyed(&self) -> Result<Option<Surveyed>> {
+        match (&self.lineage.base, &self.lineage.why_full) {
+            (Some(_), _) => workspace(&self.folder).load(FILE),
+            (None, why) => Ok(why.clone().map(Err)),
+        }
+    }
+
+    /// The survey of a differential; `None` for a full archive.
+    pub(super) fn differences(&self) -> Result<Option<Survey>> {
+        Ok(self.surveyed()?.and_then(Result::ok))
+    }
+
+    /// What the archive holds of its own, or why it is a full one; `None` without `--differential`.
+    pub(super) fn sentence_about_base(&self, job: &Job) -> Result<Option<String>> {
+        let (survey, base) = match (self.surveyed()?, &self.lineage.base) {
+            (Some(Ok(survey)), Some(base)) => (survey, base),
+            (Some(Err(why)), _) => {
+                return Ok(Some(format!("a full backup and a new base, because {why}")));
+            }
+            _ => return Ok(None),
+        };
+        let gone = workspace(&self.folder).sealed_changes()?.deleted;
+        Ok(Some(format!(
+            "a differential on `{}`: {} stored, {} deleted, {} unchanged",
+            base.name,
+            counted(job.tally.accepted, "object"),
+            grouped(gone),
+            grouped(survey.unchanged)
+        )))
+    }
+
+    /// Makes the lists, unless an earlier try has. The name of the archive depends on the result.
+    pub(super) async fn survey(&self) -> Result<()> {
+        let (Some(base), None) = (&self.lineage.base, self.surveyed()?) else {
+            return Ok(());
+        };
+        let doing = &format!("compare `{}` with its base", self.request.collection);
+        self.session.reporter.event(&Event::Stage { doing });
+        let surveyed = match self.session.stop.cuts_short(self.compare_with(base)).await {
+            Err(error) if error.kind() == Kind::Difference => Err(format!(
+                "the index of `{}` is of no use: {error}",
+                base.name
+            )),
+            surveyed => surveyed?,
+        };
+        workspace(&self.folder).save(FILE, &surveyed)
+    }
+
+    fn index_of(&self, base: &Base) -> Result<Result<BaseIndex, String>> {
+        let archive = match open_base(&self.storage, base)? {
+            Ok(archive) => archive,
+            Err(why) => return Ok(Err(why)),
+        };
+        let copy = self.lineage.index_copy(self.session, &*self.storage)?;
+        match archive.index(&copy) {
+            Err(error) if error.kind() == Kind::Unauthorised && archive.is_encrypted() => {
+                Ok(Err(format!(
+                    "the index of `{}` is encrypted, and the state folder has no copy of it; keep that folder, or pass --index-key",
+                    base.name
+                )))
+            }
+            index => index.map(Ok),
+        }
+    }
+
+    async fn compare_with(&self, base: &Base) -> Result<Surveyed> {
+        let index = match self.index_of(base)? {
+            Ok(index) => index,
+            Err(why) => return Ok(Err(why)),
+        };
+        let definition = self.definition_at_start()?;
+        let shape = Shape::of(&definition)?;
+        let by_content = self
+            .request
+            .differential
+            .is_some_and(|it| it.compares_content)
+            || !only_grew(index.definition.as_ref(), &definition)?;
+        self.begin_reading(true)?;
+        let live = self.live_versions(by_content.then(|| shape.clone()))?;
+        let mut pairs = KeyMerge::new(index.entries.after(None), live);
+        let workspace = workspace(&self.folder);
+        let mut lists = Lists {
+            unchanged: workspace.writer(List::Unchanged)?,
+            outdated: workspace.writer(List::Outdated)?,
+            wanted: workspace.writer(List::Wanted)?,
+            survey: Survey::default(),
+        };
+        let (mut group, mut changes) = (Vec::with_capacity(GROUP), 0);
+        while let Some((key, pair)) = pairs.next().await? {
+            let state = State::of(key, pair, index.read_after);
+            changes += u64::from(state.is_change());
+            if changes > base.objects / 4 {
+                let objects = grouped(base.objects);
+                return Ok(Err(format!(
+                    "more than a quarter of the {objects} objects in `{}` have changed",
+                    base.name
+                )));
+            }
+            group.push(state);
+            if group.len() == GROUP {
+                self.add_to_lists(std::mem::take(&mut group), &shape, &mut lists)
+                    .await?;
+            }
+        }
+        self.add_to_lists(group, &shape, &mut lists).await?;
+        workspace.keep(List::Unchanged, lists.unchanged)?;
+        workspace.keep(List::Outdated, lists.outdated)?;
+        workspace.keep(List::Wanted, lists.wanted)?;
+        Ok(Ok(Survey {
+            listed: pairs.streams().1.read,
+            ..lists.survey
+        }))
+    }
+
+    /// Adds a group to the lists. Reads its doubtful objects, except in tenants that may be inactive again by now.
+    async fn add_to_lists(
+        &self,
+        group: Vec<State>,
+        shape: &Arc<Shape>,
+        lists: &mut Lists<'_>,
+    ) -> Result<()> {
+        let doubtful = group.iter().filter_map(|state| match state {
+            State::Doubtful(old) => Some(old.key.clone()),
+            _ => None,
+        });
+        let is_active = |key: &Key| !self.seen.to_activate.contains(&key.tenant);
+        let doubtful: Vec<Key> = doubtful.filter(is_active).collect();
+        let mut now: HashMap<Key, Indexed> = HashMap::new();
+        let source = self.collection_source(Vec::new(), self.seen.plan);
+        // In small parts, because nothing is known about the size of the objects.
+        for keys in doubtful.chunks(100) {
+            let policy = self.session.context().policy;
+            let read = async || match source.these(keys).await {
+                // The objects pass finds the object that is the cause.
+                Err(error)
+                    if matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge) =>
+                {
+                    Ok(Vec::new())
+                }
+                page => hashed(&page?, shape),
+            };
+            let entries = policy.run("read objects", read).await?;
+            now.extend(entries.into_iter().map(|it| (it.key.clone(), it)));
+        }
+        // One replica may lack an object that the others have. A read by id asks them.
+        let is_replicated = self.client.checks_replicas(&self.request.collection);
+        for state in group {
+            let (old, is_wanted) = match state {
+                State::New(key) => {
+                    lists.want(key)?;
+                    continue;
+                }
+                State::Doubtful(old) if now.get(&old.key) != Some(&old) => (old, true),
+                State::Unchanged(old) | State::Doubtful(old) => {
+                    lists.survey.unchanged += 1;
+                    lists.unchanged.add(old)?;
+                    continue;
+                }
+                State::Changed(old) => (old, true),
+                State::Missing(old) => {
+                    let is_read = self.seen.chosen.binary_search(&old.key.tenant).is_ok();
+                    (old, is_replicated && is_read)
+                }
+            };
+            if is_wanted {
+                lists.want(old.key.clone())?;
+            }
+            lists.outdated.add(old)?;
+        }
+        Ok(())
+    }
+}
+
+/// True if a definition has at most gained properties. Otherwise objects may differ without a new update time.
+fn only_grew(then: Option<&Definition>, now: &Definition) -> Result<bool> {
+    let Some(then) = then else { return Ok(false) };
+    let properties = now.properties()?;
+    let has_all = then.properties()?.iter().all(|it| properties.contains(it));
+    Ok(has_all
+        && then.vectors()? == now.vectors()?
+        && then.named_vectors()? == now.named_vectors()?)
+}

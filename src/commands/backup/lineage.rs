@@ -1,0 +1,273 @@
+//! Decides what a new archive builds on and who can decrypt it, from the request and the archives at the destination.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::archive::encryption::Recipients;
+use crate::archive::{Archive, Base, Format, Workspace, tenants_hash};
+use crate::catalog::is_differential;
+use crate::commands::backups::{Archived, Listing, Status};
+use crate::commands::lookup;
+use crate::commands::request::{BackupOptions, Differential, EncryptTo};
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
+use crate::journal::JobFolder;
+use crate::storage::Storage;
+
+const FILE: &str = "lineage";
+
+/// The decision for one job. The default is a full archive of version 1.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Lineage {
+    /// Set for a base and for a differential.
+    pub series: Option<String>,
+    /// The archive that a differential builds on.
+    pub base: Option<Base>,
+    /// Why a base is written in the place of a differential.
+    pub why_full: Option<String>,
+    pub recipients: Option<Recipients>,
+}
+
+/// The local files of a job for an archive of version 2.0. They are deleted with the journal.
+pub(super) fn workspace(folder: &JobFolder) -> Workspace {
+    Workspace::at(&folder.workspace_path())
+}
+
+/// The collection as it is now.
+pub(super) struct Origin<'a> {
+    /// The label or the address of its cluster.
+    pub cluster: &'a str,
+    pub shards: &'a [String],
+    /// True if the last try missed objects.
+    pub reads_again: bool,
+}
+
+impl Lineage {
+    pub fn is_version_2(&self) -> bool {
+        *self != Lineage::default()
+    }
+
+    pub fn of(folder: &JobFolder) -> Result<Self> {
+        Ok(workspace(folder).load(FILE)?.unwrap_or_default())
+    }
+
+    pub fn save(&self, folder: &JobFolder) -> Result<()> {
+        match self.is_version_2() {
+            true => workspace(folder).save(FILE, self),
+            false => Ok(()),
+        }
+    }
+
+    pub fn decide(
+        session: &Session,
+        (request, storage): (&BackupOptions, &Arc<dyn Storage>),
+        origin: &Origin<'_>,
+    ) -> Result<Self> {
+        let mut lineage = Lineage::default();
+        if request.differential.is_none() && request.encrypt_to.is_none() {
+            return Ok(lineage);
+        }
+        if request.format == Format::Json {
+            let message = "a differential or encrypted archive is a folder, not a document";
+            return Err(Error::new(Kind::Usage, message));
+        }
+        let mut earlier = Listing::of_collection(storage, request.collection.as_str())?;
+        let archives = &mut earlier.archives;
+        archives.retain(|it| it.entry.cluster == origin.cluster);
+        if let Some(wanted) = &request.encrypt_to {
+            lineage.recipients = Some(recipients(session, wanted, (&earlier, storage))?);
+        }
+        if let Some(differential) = &request.differential {
+            let series = series(request, origin, lineage.recipients.as_ref());
+            let found = match last_base(&earlier, &series, differential) {
+                _ if origin.reads_again => Err("objects were missed in the last try".to_owned()),
+                Ok(base) => describe_base(storage, base, origin)?,
+                Err(why) => Err(why),
+            };
+            (lineage.base, lineage.why_full) = (found.clone().ok(), found.err());
+            lineage.series = Some(series);
+        }
+        Ok(lineage)
+    }
+
+    pub fn describe(&self, plan: &mut Plan) {
+        if let Some(base) = &self.base {
+            let words = format!("{}; only what differs from it is stored", base.name);
+            plan.typed("base", words, base.name.as_str());
+        }
+        if let Some(why) = &self.why_full {
+            plan.words("base", format!("none: {why}; this archive becomes one"))
+                .member("why_full", why.as_str());
+        }
+        if let Some(recipients) = &self.recipients {
+            plan.typed("encrypted for", recipients, recipients.names());
+        }
+    }
+
+    /// Where the writer keeps the index of the last base of its series, if it cannot decrypt the one in the archive.
+    pub fn index_copy(&self, session: &Session, storage: &dyn Storage) -> Result<PathBuf> {
+        let destination = lookup::absolute(&storage.path(""))?;
+        let series = self.series.as_deref().unwrap_or_default();
+        let name = tenants_hash([destination.as_str(), series]);
+        Ok(session.state.path().join("indexes").join(name))
+    }
+}
+
+/// Opens the envelope of a base; the inner error says why it is of no use any more.
+pub(super) fn open_base(
+    storage: &Arc<dyn Storage>,
+    base: &Base,
+) -> Result<Result<Archive, String>> {
+    let name = &base.name;
+    Ok(match Archive::find_ours(storage, name) {
+        Ok(Some(archive)) if archive.hash() == base.seal => Ok(archive),
+        Ok(Some(_)) => Err(format!("the base `{name}` was replaced")),
+        Ok(None) => Err(format!("the base `{name}` is gone")),
+        Err(error) if matches!(error.kind(), Kind::Difference | Kind::NotFound) => {
+            Err(format!("the base is damaged: {error}"))
+        }
+        Err(error) => return Err(error),
+    })
+}
+
+/// The recipients of the new archive. Warns if the last archive had others, because they may be mistyped.
+fn recipients(
+    session: &Session,
+    wanted: &EncryptTo,
+    (earlier, storage): (&Listing, &Arc<dyn Storage>),
+) -> Result<Recipients> {
+    let encrypted = |it: &Archived| {
+        let outline = earlier.outline(it);
+        Some((
+            it.entry.file.clone(),
+            outline.features.encryption?,
+            outline.key_files,
+        ))
+    };
+    let last = earlier.archives.iter().rev().find_map(encrypted);
+    let new = match &last {
+        _ if !wanted.keys.is_empty() => Recipients::of_keys(&wanted.keys)?,
+        Some((file, last, _)) if last.recipients.is_passphrase() && opens(storage, file)? => {
+            last.recipients.clone()
+        }
+        _ => Recipients::of_new_passphrase(),
+    };
+    if let Some((file, last, key_files)) = last
+        && last.recipients != new
+        && !key_files.contains(&new.key_file())
+    {
+        let (old, what) = (last.recipients, new.to_string());
+        let what = if new.is_passphrase() {
+            "another passphrase"
+        } else {
+            &what
+        };
+        session.warn(&format!(
+            "the new archive is encrypted for {what}, and `{file}` for {old}; try the new key with `elysiactl col verify --decrypt-with FILE`"
+        ));
+    }
+    Ok(new)
+}
+
+fn opens(storage: &Arc<dyn Storage>, file: &str) -> Result<bool> {
+    let archive = Archive::find_ours(storage, file)?;
+    match archive
+        .as_ref()
+        .and_then(Archive::envelope)
+        .map(|it| it.key())
+    {
+        Some(Err(error)) if error.kind() == Kind::Exhausted => Err(error),
+        key => Ok(matches!(key, Some(Ok(_)))),
+    }
+}
+
+/// A hash of everything that a base and its differentials must have in common.
+fn series(request: &BackupOptions, origin: &Origin<'_>, recipients: Option<&Recipients>) -> String {
+    let subset = &request.subset;
+    let index_key = request.encrypt_to.as_ref().map(|it| &it.index_key);
+    let common = serde_json::json!([
+        (request.collection.as_str(), origin.cluster, request.format),
+        (&request.tenants, &subset.filter, subset.ids_words()),
+        (
+            &subset.properties,
+            request.skip_vectors,
+            recipients,
+            index_key
+        ),
+    ]);
+    tenants_hash([common.to_string().as_str()])[..16].to_owned()
+}
+
+/// The base for a new differential, or why there is none.
+fn last_base<'a>(
+    earlier: &'a Listing,
+    series: &str,
+    wanted: &Differential,
+) -> Result<&'a Archived, String> {
+    let now = Timestamp::now();
+    // An archive from the future would stay the newest one for as long as the clock was wrong.
+    let is_related = |it: &&Archived| {
+        it.entry.timestamp <= now
+            && it.entry.has_given_name()
+            && earlier.outline(it).features.series.as_deref() == Some(series)
+    };
+    let mut related = earlier.archives.iter().filter(is_related);
+    let is_base = |it: &&Archived| it.entry.is_complete && earlier.outline(it).features.is_base();
+    let base = related.clone().rfind(is_base);
+    if let Some((file, _)) = earlier
+        .unreadable
+        .last()
+        .filter(|it| !is_differential(&it.0) && base.is_none_or(|base| it.0 > base.entry.file))
+    {
+        return Err(format!("`{file}` is damaged"));
+    }
+    let base = base.ok_or("there is no complete base that was made with these flags")?;
+    let (name, age) = (&base.entry.file, now.duration_since(base.entry.timestamp));
+    if age.unsigned_abs() >= wanted.full_every {
+        let limit = humantime::format_duration(wanted.full_every);
+        return Err(format!(
+            "the base `{name}` is older than {limit} (--full-every)"
+        ));
+    }
+    // The cause may lie in the base, or in a change without a new update time.
+    let is_on_it = |it: &Archived| {
+        earlier
+            .outline(it)
+            .features
+            .base
+            .is_some_and(|it| it.name == *name)
+    };
+    match related.find(|it| it.status() == Status::Bad && (*it == base || is_on_it(it))) {
+        Some(bad) => Err(format!("`{}` has failed a verification", bad.entry.file)),
+        None => Ok(base),
+    }
+}
+
+fn describe_base(
+    storage: &Arc<dyn Storage>,
+    archived: &Archived,
+    origin: &Origin<'_>,
+) -> Result<Result<Base, String>> {
+    let entry = &archived.entry;
+    let base = Base {
+        name: entry.file.clone(),
+        seal: entry.seal.clone(),
+        objects: entry.object_count,
+        bytes: entry.size,
+        files: 0,
+    };
+    Ok(open_base(storage, &base)?.and_then(|archive| {
+        let then = &archive.header().options.incarnation;
+        let is_shared = |shard: &String| origin.shards.contains(shard);
+        if !then.is_empty() && !origin.shards.is_empty() && !then.iter().any(is_shared) {
+            return Err("the collection was created again".to_owned());
+        }
+        let files = archive.envelope().map_or(0, |it| it.files().len() as u64);
+        Ok(Base { files, ..base })
+    }))
+}

@@ -1,0 +1,124 @@
+//! The versions of the objects in the collection, read in the order of keys to be compared with an index.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::archive::{Entries, Hashing, Indexed};
+use crate::commands::backup::blocked_writes::watch::Watched;
+use crate::commands::backup::job::Backup;
+use crate::commands::key_merge::{KeyStream, Next};
+use crate::commands::pages::Pages;
+use crate::commands::tenants::activation::ActivatingSource;
+use crate::engine::RateLimiter;
+use crate::error::{Error, Result};
+use crate::format::{Digester, Shape};
+use crate::job::Bounds;
+use crate::model::{Key, Tenant, Times};
+use crate::pipe::{Budget, Page};
+use crate::weaviate::{ReadPlan, Wanted};
+
+const PAGE: Budget = Budget::of(2_000, 4 << 20);
+
+impl KeyStream for Entries {
+    type Value = Indexed;
+    type Error = Error;
+
+    async fn next(&mut self) -> Next<Indexed, Error> {
+        let entry = Iterator::next(self).transpose()?;
+        Ok(entry.map(|entry| (entry.key.clone(), entry)))
+    }
+}
+
+/// An object in the collection. One that cannot be read has the time zero.
+#[derive(Clone, Copy, Default)]
+pub(super) struct LiveVersion {
+    pub times: Times,
+    /// `None` if its contents were not read.
+    pub hash: Option<[u8; 32]>,
+}
+
+/// All selected objects.
+pub(super) struct LiveVersions<'a> {
+    pages: Pages<Box<Watched<ActivatingSource>>>,
+    /// Set if contents are read.
+    shape: Option<Arc<Shape>>,
+    rate: RateLimiter,
+    activated: &'a BTreeSet<Tenant>,
+    page: std::vec::IntoIter<(Key, LiveVersion)>,
+    /// The number of objects so far in tenants that were active before, selected or not.
+    pub read: u64,
+}
+
+impl Backup<'_> {
+    /// Reads the contents, too, if there is a `shape` to hash them by.
+    pub(super) fn live_versions(&self, shape: Option<Arc<Shape>>) -> Result<LiveVersions<'_>> {
+        let plan = match shape {
+            Some(_) => self.seen.plan,
+            None => ReadPlan::choose(&self.client, &self.definition_at_start()?, Wanted::Keys)?,
+        };
+        let keys = self.collection_source(Vec::new(), plan).keys_at_once();
+        let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
+        let source = self.source(self.seen.chosen.clone(), plan, &self.seen.counts);
+        let (source, all) = (self.watching_block(source), vec![Bounds::ALL_KEYS]);
+        let context = self.session.context();
+        Ok(LiveVersions {
+            pages: Pages::of(&context.policy, "list objects", Box::new(source), all, most),
+            shape,
+            rate: RateLimiter::new(&context.tuning),
+            activated: &self.seen.to_activate,
+            page: Vec::new().into_iter(),
+            read: 0,
+        })
+    }
+}
+
+/// The readable objects of a page with their hashes.
+pub(super) fn hashed(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexed>> {
+    let (mut digester, mut entries) = (Digester::new(shape.clone()), Vec::new());
+    page.objects
+        .walk(&mut Hashing(&mut digester, &mut entries))?;
+    Ok(entries)
+}
+
+impl LiveVersions<'_> {
+    fn versions_in(&self, page: Page) -> Result<Vec<(Key, LiveVersion)>> {
+        let hashes = self.shape.as_ref().map(|shape| hashed(&page, shape));
+        let mut hashes = hashes.transpose()?.into_iter().flatten();
+        let version = |(key, times)| {
+            let hash = hashes.next().map(|entry| entry.hash);
+            (key, LiveVersion { times, hash })
+        };
+        let mut versions: Vec<_> = page.times()?.into_iter().map(version).collect();
+        if !page.unreadable.is_empty() {
+            let unreadable = page.unreadable.into_iter();
+            versions.extend(unreadable.map(|it| (it.key, LiveVersion::default())));
+            versions.sort_by(|one, two| one.0.cmp(&two.0));
+        }
+        Ok(versions)
+    }
+}
+
+impl KeyStream for LiveVersions<'_> {
+    type Value = LiveVersion;
+    type Error = Error;
+
+    async fn next(&mut self) -> Next<LiveVersion, Error> {
+        loop {
+            if let Some(next) = Iterator::next(&mut self.page) {
+                return Ok(Some(next));
+            }
+            let Some(page) = self.pages.next().await? else {
+                return Ok(None);
+            };
+            let unreadable = page.unreadable.iter().map(|it| &it.key);
+            let keys = page.keys.iter().chain(&page.unselected).chain(unreadable);
+            self.read += keys
+                .filter(|it| !self.activated.contains(&it.tenant))
+                .count() as u64;
+            if !self.rate.is_off() {
+                tokio::time::sleep(self.rate.after(&page)).await;
+            }
+            self.page = self.versions_in(page)?.into_iter();
+        }
+    }
+}

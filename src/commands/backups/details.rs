@@ -1,0 +1,73 @@
+//! What an archive of version 2.0 shows beyond its entry, and how other programs read it.
+
+use std::path::Path;
+
+use crate::archive::{Archive, Outline};
+use crate::error::Result;
+use crate::storage::{self, hurried};
+
+const PARTS: &str = "objects.parquet";
+
+/// What needs no key.
+#[derive(Default)]
+pub(crate) struct Details {
+    pub outline: Outline,
+    /// The DuckDB query for all objects of a Parquet archive that is not encrypted.
+    pub query: Option<String>,
+}
+
+fn open(path: &Path) -> Result<Option<Archive>> {
+    let storage = storage::open(path.parent().unwrap_or(Path::new("")), &hurried())?;
+    Archive::find_ours(
+        &storage,
+        &path.file_name().unwrap_or_default().to_string_lossy(),
+    )
+}
+
+/// The outline of the archive at `path`.
+pub(crate) fn outline_at(path: &Path) -> Result<Outline> {
+    Ok(open(path)?.map(|it| it.outline()).unwrap_or_default())
+}
+
+/// The details of the archive at `path`. A differential without its base has no query.
+pub(crate) fn details_at(path: &Path) -> Result<Details> {
+    let Some(archive) = open(path)?.filter(|it| it.envelope().is_some()) else {
+        return Ok(Details::default());
+    };
+    let is_table = archive.header().options.format == "parquet" && !archive.is_encrypted();
+    let base = is_table.then(|| archive.base().ok()).flatten();
+    Ok(Details {
+        outline: archive.outline(),
+        query: base.map(|base| query(&archive, base.as_ref())),
+    })
+}
+
+fn query(archive: &Archive, base: Option<&Archive>) -> String {
+    let own = format!("read_parquet({})", files(archive, PARTS, "parquet"));
+    let Some(base) = base else {
+        return format!("SELECT * FROM {own}");
+    };
+    let (base, deleted) = (
+        files(base, PARTS, "parquet"),
+        files(archive, "deleted", "csv"),
+    );
+    let key = "concat_ws('/', id, tenant)";
+    format!(
+        "SELECT * FROM read_parquet({base}) WHERE {key} NOT IN (SELECT {key} FROM {own} UNION ALL \
+         SELECT key FROM read_csv({deleted}, header = true, all_varchar = true)) UNION ALL BY NAME SELECT * FROM {own}"
+    )
+}
+
+/// The files of a subfolder that count, in SQL: a pattern, or a list if there are others.
+fn files(archive: &Archive, folder: &str, extension: &str) -> String {
+    let text = |file: &str| {
+        let path = archive.path().join(file).display().to_string();
+        format!("'{}'", path.replace('\'', "''"))
+    };
+    let Some(envelope) = archive.envelope().filter(|it| it.has_strays) else {
+        return text(&format!("{folder}/*.{extension}"));
+    };
+    let paths = envelope.files().iter().map(|file| file.path.as_str());
+    let paths = paths.filter(|path| path.split('/').next() == Some(folder));
+    format!("[{}]", paths.map(text).collect::<Vec<_>>().join(", "))
+}
