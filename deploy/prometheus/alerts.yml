@@ -33,6 +33,15 @@ groups:
           summary: "There are no metrics about backups of Weaviate"
           description: "Check --metrics-file, and the textfile collector of node_exporter."
 
+      - alert: WeaviateDrillTooOld
+        expr: time() - elysiactl_last_success_timestamp_seconds{kind="drill"} > 8 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No drill of {{ $labels.collection }} has passed for {{ $value | humanizeDuration }}"
+          description: "Read the output of the last `elysiactl backups drill`."
+
       - alert: WeaviateObjectsRejected
         expr: elysiactl_rejects_total > 0
         labels:

@@ -139,6 +139,14 @@ impl Session {
         )
     }
 
+    /// The same session, which gives up on an object store soon.
+    pub(super) fn hurried(&self) -> Session {
+        let mut session = self.clone();
+        let limits = [self.policy.patience, crate::storage::hurried().patience];
+        session.policy.patience = limits.into_iter().flatten().min();
+        session
+    }
+
     /// The retry policy for the first contact with a server. Commands that change nothing wait only briefly, because
     /// the address may be wrong; `--wait-for-server` overrides that.
     pub(super) fn first_contact(&self) -> Policy {

@@ -50,3 +50,17 @@ tests:
           - { labels: '{alertname="WeaviateBackupNotMonitored"}', value: 1 }
           - { labels: '{alertname="WeaviateObjectsRejected",collection="Article"}', value: 1 }
           - { labels: '{alertname="WeaviateRetries",collection="Author"}', value: 1 }
+
+  - name: a drill may be a week old
+    interval: 5m
+    input_series:
+      - series: elysiactl_last_success_timestamp_seconds{file="weekly",kind="drill",collection="Article"}
+        values: 0x2400
+    promql_expr_test:
+      - expr: ALERTS{alertname="WeaviateDrillTooOld"}
+        eval_time: 7d12h
+        exp_samples: []
+      - expr: count by (collection) (ALERTS{alertname="WeaviateDrillTooOld",alertstate="firing"})
+        eval_time: 8d1h
+        exp_samples:
+          - { labels: '{collection="Article"}', value: 1 }

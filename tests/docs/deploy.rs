@@ -71,6 +71,11 @@ fn every_command_line_in_deploy_is_valid() {
             };
             let line = ["elysiactl".to_owned()].into_iter().chain(words);
             let line: Vec<OsString> = line.map(OsString::from).collect();
+            // The public parser has no value for this command.
+            if line.iter().any(|word| word == "drill") {
+                args::command().try_get_matches_from(&line).unwrap();
+                continue;
+            }
             match args::parse(line.clone(), &Environment::default()) {
                 Err(args::Refusal::Usage(error)) => panic!("{path}: {line:?}: {error}"),
                 _ => files.insert(path.clone()),

@@ -253,3 +253,38 @@ fn the_slurm_task_is_requeued_three_times_at_most_and_never_after_scancel() {
     slurm_task(&world, 1, 1).wait().with(0);
     world.run("backups check Article Tenanted").with(0);
 }
+
+#[test]
+fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_there() {
+    let (page, unit) = (
+        read("docs/howto/nightly.md"),
+        read("deploy/systemd/elysiactl-drill.service"),
+    );
+    let cron = after(&page, "0 9 * * 0 ");
+    let job = read("deploy/kubernetes/drill/cronjob.yaml");
+    let words: Vec<String> = serde_json::from_str(after(&job, "args: ")).unwrap();
+    for (line, keeps_state) in [
+        (&cron[cron.find("elysiactl ").unwrap()..], true),
+        (after(&unit, "ExecStart=/usr/bin/"), true),
+        (
+            &format!("elysiactl {}", words.join(" ")).replace("$(ARCHIVES)", "$ARCHIVES"),
+            false,
+        ),
+    ] {
+        let (first, second) = (world(), world());
+        second.run("col rm Article Tenanted --force").with(0);
+        assert_eq!(once(after(&page, "30 2 * * * ")).night(&first), [0]);
+        let check = "backups check --max-drill-age 8d";
+        first.run(check).with(13);
+        std::os::unix::fs::symlink(first.at("backups"), second.at("backups")).unwrap();
+        let drill = || shell(&second, &format!("ARCHIVES=backups; exec {line}"));
+        let killed = second.kill_command(drill(), 2, ("POST", "/v1/batch/objects"), Moment::After);
+        assert_eq!(killed.signal, Some(9), "{killed:#?}");
+        if !keeps_state {
+            std::fs::remove_dir_all(second.state_dir()).unwrap();
+        }
+        start(drill()).wait().with(0);
+        assert_eq!(second.store().collections(), [""; 0], "{line}");
+        first.run(check).with(0);
+    }
+}

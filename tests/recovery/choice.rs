@@ -93,6 +93,8 @@ fn a_run_that_lacks_an_archive_is_refused_with_the_command_that_fills_the_gap() 
     assert_eq!(counts(&new), "");
     follow_hint(&new, &refused).with(0);
     assert_eq!(counts(&new), "A2=10 B2=10");
+    let refused = new.run("col restore --from out --run latest C").with(10);
+    assert_says(&refused, "there is no other archive");
     let secret = "--ping-url=http://127.0.0.1:1/s3cret";
     let refused = new.run(&format!(
         "col restore --from out --run latest --dry-run {secret}"

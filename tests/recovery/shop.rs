@@ -141,10 +141,17 @@ pub fn assert_says(ended: &Ended, words: &str) {
 /// Runs the only command that the hint of an error has.
 #[track_caller]
 pub fn follow_hint(world: &World, failed: &Ended) -> Ended {
+    follow_hint_with(world, failed, &[])
+}
+
+/// The same with more variables.
+#[track_caller]
+pub fn follow_hint_with(world: &World, failed: &Ended, variables: &[(&str, String)]) -> Ended {
     let hint = failed.stderr.rsplit_once("hint: ").unwrap_or_default().1;
     let commands: Vec<&str> = hint.split("`elysiactl ").skip(1).collect();
     assert_eq!(commands.len(), 1, "{failed:#?}");
     let mut command = world.command("");
     command.args(shlex::split(commands[0].split('`').next().unwrap()).unwrap());
+    command.envs(variables.iter().cloned());
     start(command).wait()
 }

@@ -52,10 +52,12 @@ class Cluster:
         self.binary, self.folder, self.base = binary, Path(folder), base
         self.background_repair = background_repair
         self.processes = {}
+        # May be changed before the start: the numbers of the nodes, more variables, and the key that these require.
+        self.nodes, self.settings, self.key = NODES, {}, None
 
     def __enter__(self):
         try:
-            for node in NODES:
+            for node in self.nodes:
                 self.launch(node)
             self.wait_for_all()
         except BaseException:
@@ -90,16 +92,16 @@ class Cluster:
             "CLUSTER_HOSTNAME": f"node{node}",
             "CLUSTER_ADVERTISE_ADDR": "127.0.0.1",
             "CLUSTER_IN_LOCALHOST": "true",
-            "CLUSTER_JOIN": ",".join(f"127.0.0.1:{self.port(n) + 2}" for n in NODES if n != node),
-            "RAFT_BOOTSTRAP_EXPECT": len(NODES),
-            "RAFT_JOIN": ",".join(f"node{n}:{self.port(n) + 4}" for n in NODES),
+            "CLUSTER_JOIN": ",".join(f"127.0.0.1:{self.port(n) + 2}" for n in self.nodes if n != node),
+            "RAFT_BOOTSTRAP_EXPECT": len(self.nodes),
+            "RAFT_JOIN": ",".join(f"node{n}:{self.port(n) + 4}" for n in self.nodes),
             "GRPC_PORT": port + 1,
             "CLUSTER_GOSSIP_BIND_PORT": port + 2,
             "CLUSTER_DATA_BIND_PORT": port + 3,
             "RAFT_PORT": port + 4,
             "RAFT_INTERNAL_RPC_PORT": port + 5,
         }
-        env = {"PATH": os.environ["PATH"]} | {name: str(value) for name, value in settings.items()}
+        env = {"PATH": os.environ["PATH"]} | {name: str(value) for name, value in (settings | self.settings).items()}
         command = [self.binary, "--scheme", "http", "--host", "127.0.0.1", "--port", str(port)]
         with (self.folder / f"node{node}.log").open("a") as log:
             self.processes[node] = subprocess.Popen(command, env=env, stdout=log, stderr=log)
@@ -113,15 +115,15 @@ class Cluster:
         process.wait()
 
     def healthy(self, seen_by):
-        nodes = must(self.port(seen_by), "GET", "nodes")["nodes"]
+        nodes = must(self.port(seen_by), "GET", "nodes", key=self.key)["nodes"]
         return sum(node["status"] == "HEALTHY" for node in nodes)
 
     def wait_for_all(self):
         def is_ready(node):
             status, _ = call(self.port(node), "GET", ".well-known/ready")
-            return status == 200 and self.healthy(node) == len(NODES)
+            return status == 200 and self.healthy(node) == len(self.nodes)
 
-        wait_until("the nodes do not start", lambda: all(map(is_ready, NODES)))
+        wait_until("the nodes do not start", lambda: all(map(is_ready, self.nodes)))
 
     def leader(self):
         statistics = must(self.port(1), "GET", "cluster/statistics")["statistics"]
@@ -131,7 +133,7 @@ class Cluster:
         """Starts nginx, which sends each request to the next node."""
 
         def servers(offset):
-            return " ".join(f"server 127.0.0.1:{self.port(node) + offset};" for node in NODES)
+            return " ".join(f"server 127.0.0.1:{self.port(node) + offset};" for node in self.nodes)
 
         kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         paths = " ".join(f"{kind}_temp_path {self.folder}/{kind};" for kind in kinds)
@@ -150,4 +152,4 @@ class Cluster:
             }}""")
         nginx = shutil.which("nginx") or "/usr/sbin/nginx"
         self.processes[0] = subprocess.Popen([nginx, "-e", self.folder / "nginx.log", "-c", settings])
-        wait_until("nginx does not start", lambda: self.healthy(0) == len(NODES))
+        wait_until("nginx does not start", lambda: self.healthy(0) == len(self.nodes))

@@ -359,7 +359,13 @@ impl Chooser<'_> {
             }
         }
         if !gaps.is_empty() {
-            return Err(self.refuse_gaps(run, listing, &gaps));
+            let error = self.refuse_gaps(run, listing, &gaps);
+            let has_other =
+                |gap: &(&RunMember, Remains)| self.nearest(listing, run, &gap.0.name).is_some();
+            if paths.is_empty() && !gaps.iter().any(has_other) {
+                return Err(error.with_hint("there is no other archive of these collections; check the destination, or bring its files back"));
+            }
+            return Err(error);
         }
         if paths.is_empty() {
             return Err(nothing_selected());

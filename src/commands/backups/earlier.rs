@@ -71,7 +71,8 @@ struct Folder {
 
 impl Folder {
     fn read(session: &Session, path: &Path) -> Result<Self> {
-        let storage = storage::open(path, &session.context().policy)?;
+        // A warning or a hint is not worth a long wait.
+        let storage = storage::open(path, &session.hurried().context().policy)?;
         let names = storage
             .list("")?
             .into_iter()

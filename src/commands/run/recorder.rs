@@ -14,7 +14,6 @@ use crate::commands::run::state::RunState;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::{AccessRules, Selector};
-use crate::storage::hurried;
 
 /// The record of a run at one destination.
 pub(super) struct Recorder<'a> {
@@ -74,12 +73,12 @@ impl<'a> Recorder<'a> {
             time: Timestamp::now().max(self.record.started),
             exit_code,
         });
-        let mut session = session.clone();
-        if exit_code != 0 {
-            // The destination may be what has failed.
-            let limits = [session.policy.patience, hurried().patience];
-            session.policy.patience = limits.into_iter().flatten().min();
-        }
+        // After a failure, the destination may be what has failed.
+        let session = if exit_code == 0 {
+            session.clone()
+        } else {
+            session.hurried()
+        };
         let Err(error) = self.save(&session, outcomes, rules) else {
             return Ok(());
         };

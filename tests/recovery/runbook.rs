@@ -1,0 +1,155 @@
+//! The four disasters of `docs/howto/runbook.md`, with the commands of that page.
+
+use elysiactl::sandbox::Settings;
+use jiff::Timestamp;
+use serde_json::json;
+use support::program::{Ended, World, start};
+
+use crate::object_store::{BUCKET, ObjectStore};
+use crate::shop::{assert_says, contents, flip, follow_hint_with, shop};
+
+/// A server with a role and a user, and the bucket of its backups.
+struct Site {
+    server: World,
+    bucket: ObjectStore,
+}
+
+/// The commands in the section whose heading has these words.
+fn commands(heading: &str) -> Vec<String> {
+    let page = include_str!("../../docs/howto/runbook.md");
+    let mut sections = page.split("\n## ");
+    let section = sections.find(|it| it.lines().next().unwrap().contains(heading));
+    let lines = section.unwrap().lines();
+    let commands = lines.filter_map(|line| line.strip_prefix("elysiactl "));
+    commands.map(|it| it.replace("my-bucket", BUCKET)).collect()
+}
+
+fn empty_server() -> World {
+    let world = World::new(Settings::default());
+    world.store().enable_roles();
+    world
+}
+
+impl Site {
+    fn after_a_night() -> Site {
+        let server = shop();
+        server.store().enable_roles();
+        let permission = json!({"action": "read_data", "data": {"collection": "Note"}});
+        for (path, body) in [
+            (
+                "authz/roles",
+                json!({"name": "reader", "permissions": [permission]}),
+            ),
+            ("users/db/app", json!({})),
+            (
+                "authz/users/app/assign",
+                json!({"roles": ["reader"], "userType": "db"}),
+            ),
+        ] {
+            let reply = support::post(
+                server.sandbox.addr(),
+                &format!("/v1/{path}"),
+                &body.to_string(),
+            );
+            assert!(reply.starts_with("HTTP/1.1 20"), "{reply}");
+        }
+        let bucket = ObjectStore::start();
+        let site = Site { server, bucket };
+        site.night();
+        site
+    }
+
+    fn night(&self) -> Ended {
+        self.run(&self.server, &commands("Runbook")[0]).with(0)
+    }
+
+    fn run(&self, machine: &World, line: &str) -> Ended {
+        let mut command = machine.command("");
+        command
+            .args(shlex::split(line).unwrap())
+            .envs(self.bucket.environment());
+        start(command).wait()
+    }
+
+    /// Runs the only command of a section on a new machine with an empty server.
+    fn restore(&self, heading: &str) -> (World, Ended) {
+        let (new, commands) = (empty_server(), commands(heading));
+        assert_eq!(commands.len(), 1);
+        let ended = self.run(&new, &commands[0]);
+        (new, ended)
+    }
+
+    #[track_caller]
+    fn assert_is_back_on(&self, new: &World) {
+        assert_eq!(contents(new), contents(&self.server));
+        let keys = std::fs::read_to_string(new.at("keys.json")).unwrap();
+        assert!(keys.contains(&new.store().key_of("app").unwrap()));
+        let (url, grpc) = (new.sandbox.url(), new.sandbox.grpc_url());
+        let diff =
+            format!("col diff Note Note --with-access --target-url {url} --target-grpc-url {grpc}");
+        self.server.run(&diff).with(0);
+    }
+}
+
+#[test]
+fn the_server_and_the_state_folder_are_gone() {
+    let site = Site::after_a_night();
+    let (new, ended) = site.restore("are gone");
+    ended.with(0);
+    site.assert_is_back_on(&new);
+}
+
+#[test]
+fn one_collection_was_emptied_last_tuesday() {
+    let site = Site::after_a_night();
+    let (server, tuesday) = (&site.server, Timestamp::now().to_string());
+    server.store().fill("Note", 1, 4, 2);
+    let expected = contents(server);
+    server.run("col clear Note --force --method by-id").with(0);
+    server.store().fill("Note", 1, 4, 2);
+    assert_says(&site.night(), "`Note` has shrunk");
+    let adapted = |line: &String| {
+        line.replace("Article", "Note")
+            .replace("2026-02-03 09:00", &tuesday)
+    };
+    let commands: Vec<String> = commands("emptied").iter().map(adapted).collect();
+    let [list, restore] = &commands[..] else {
+        panic!("{commands:?}");
+    };
+    assert_eq!(site.run(server, list).with(0).stdout.lines().count(), 3);
+    site.run(server, &format!("{restore} --force")).with(0);
+    assert_eq!(contents(server), expected);
+}
+
+#[test]
+fn the_newest_archive_is_damaged() {
+    let site = Site::after_a_night();
+    site.night();
+    let is_part = |key: &&String| key.starts_with("weaviate/Order_") && key.contains("/objects/");
+    flip(
+        &site
+            .bucket
+            .file(site.bucket.keys().iter().rfind(is_part).unwrap()),
+    );
+    let (new, failed) = site.restore("is damaged");
+    follow_hint_with(&new, &failed.with(13), &site.bucket.environment()).with(0);
+    site.assert_is_back_on(&new);
+}
+
+#[test]
+fn the_bucket_was_wiped_and_undeleted() {
+    let site = Site::after_a_night();
+    // Without its delete markers, the bucket also has what the backup had deleted.
+    for key in site.bucket.keys() {
+        if let Some(archive) = key.strip_suffix("manifest.json") {
+            std::fs::write(
+                site.bucket.file(&format!("{archive}_UNFINISHED")),
+                "unfinished",
+            )
+            .unwrap();
+        }
+    }
+    let (new, ended) = site.restore("undeleted");
+    ended.with(0);
+    site.assert_is_back_on(&new);
+}
