@@ -125,3 +125,29 @@ fn objects_of_two_archives_are_never_mixed() {
     .with(0);
     assert_eq!(counts(&new), "A=10");
 }
+
+#[test]
+fn a_damaged_base_is_replaced_together_with_its_differentials() {
+    let world = plain(&["A", "B"]);
+    world.run(NIGHT).with(0);
+    let differential = format!("{NIGHT} --differential");
+    world.run(&differential).with(0);
+    let base = newest(&world, "B");
+    world.run(&differential).with(0);
+    world.run(&differential).with(0);
+    assert_eq!(newest(&world, "B"), base, "the others are named `B_diff_`");
+    damage(&world, "B");
+    let new = new_machine(&world);
+    let failed = new.run(RESTORE).with(13);
+    assert_eq!(
+        statuses(&world, "B"),
+        "verified damaged incomplete incomplete"
+    );
+    follow_hint(&new, &failed).with(0);
+    assert_eq!(contents(&new), contents(&world));
+    // Without its base, a differential cannot even be opened.
+    std::fs::remove_dir_all(base).unwrap();
+    let new = new_machine(&world);
+    follow_hint(&new, &new.run(RESTORE).with(13)).with(0);
+    assert_eq!(contents(&new), contents(&world));
+}

@@ -90,6 +90,15 @@ pub(super) fn stamp_of<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
     (stamp.find('_') == Some(8) && stamp.split('_').all(is_number)).then_some(stamp)
 }
 
+/// The collection and the rest of the name that a backup has given to an archive with objects.
+pub(super) fn split_name(file: &str) -> Option<(&str, &str)> {
+    let splits = ["_full_", "_diff_"].map(|word| file.rsplit_once(word));
+    splits
+        .into_iter()
+        .flatten()
+        .max_by_key(|(start, _)| start.len())
+}
+
 /// How the name of an archive with this start spells it.
 pub(super) fn stamp(start: jiff::Timestamp) -> String {
     start.strftime("%Y%m%d_%H%M%S").to_string()

@@ -7,8 +7,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::archive::Archive;
 use crate::catalog::{Entry, Verification};
-use crate::commands::backups::archived::{Archived, entry_at, stamp, stamp_of};
+use crate::commands::backups::archived::{Archived, entry, entry_at, split_name, stamp, stamp_of};
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::Result;
@@ -93,14 +94,22 @@ impl Folder {
         let mut names: Vec<(&str, &String)> = stamped.filter(|it| it.0 < stamp).collect();
         names.sort_unstable();
         names.into_iter().rev().take(most).filter_map(|(_, name)| {
-            let entry = Archived::open(&self.storage, name).ok()??;
-            let verification = Verification::of(&*self.storage, name, &entry.seal).ok()?;
-            let archived = Archived {
-                entry,
-                verification,
-            };
-            archived.status().is_good().then_some(archived.entry)
+            let archive = Archive::find_ours(&self.storage, name).ok()??;
+            if let Some(base) = archive.base().ok()? {
+                self.good_entry(&base)?;
+            }
+            self.good_entry(&archive)
         })
+    }
+
+    fn good_entry(&self, archive: &Archive) -> Option<Entry> {
+        let entry = entry(archive);
+        let verification = Verification::of(&*self.storage, &entry.file, &entry.seal).ok()?;
+        let archived = Archived {
+            entry,
+            verification,
+        };
+        archived.status().is_good().then_some(archived.entry)
     }
 
     /// Those of them that can replace `later`.
@@ -146,7 +155,7 @@ pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<
         // Only its name tells what it has held.
         Err(_) => {
             let name = path.file_name()?.to_str()?;
-            let (collection, _) = name.rsplit_once("_full_")?;
+            let (collection, _) = split_name(name)?;
             let mut earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
             earlier.find(Entry::is_of_everything)?
         }

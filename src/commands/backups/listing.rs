@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::archive::{Archive, Outline, short_name};
 use crate::catalog::{self, DrillMark, Entry, Verification};
-use crate::commands::backups::archived::{Archived, Status, entry, stamp, stamp_of};
+use crate::commands::backups::archived::{Archived, Status, entry, split_name, stamp, stamp_of};
 use crate::commands::backups::{Scope, open};
 use crate::commands::session::Session;
 use crate::count::some_of;
@@ -193,7 +193,7 @@ impl Listing {
         let is_kept = |name: &str| !patterns.iter().any(|pattern| is_meant(pattern, name));
         self.archives.retain(|it| is_kept(&it.entry.collection));
         self.unreadable
-            .retain(|(file, _)| file.rsplit_once("_full_").is_none_or(|it| is_kept(it.0)));
+            .retain(|(file, _)| split_name(file).is_none_or(|it| is_kept(it.0)));
     }
 
     /// Leaves out the archives that were started at this time or later.
@@ -201,7 +201,7 @@ impl Listing {
         self.archives.retain(|it| it.entry.timestamp < time);
         let limit = stamp(time);
         self.unreadable
-            .retain(|(file, _)| file.rsplit_once("_full_").is_none_or(|it| *it.1 < *limit));
+            .retain(|(file, _)| split_name(file).is_none_or(|it| *it.1 < *limit));
     }
 
     /// The collections that names or patterns select; all without any.
@@ -248,8 +248,7 @@ impl Listing {
         };
         let is_lost = |name: &&str| is_selected(name) && !known.contains(*name);
         let mut lost = self.unreadable.iter().filter_map(|(file, error)| {
-            let name = file.rsplit_once("_full_").or(file.rsplit_once("_diff_"));
-            let name = name.map(|(name, _)| name);
+            let name = split_name(file).map(|(name, _)| name);
             Some((name.filter(is_lost)?, error))
         });
         let Some((name, error)) = lost.next_back() else {

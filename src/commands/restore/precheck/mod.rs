@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 use crate::archive::{Archive, Selection};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection};
@@ -88,6 +88,16 @@ impl Precheck<'_> {
             };
             read_contents(self.archive, &measure, || self.session.stop.check()).await
         };
-        self.contents.get_or_try_init(read).await
+        let as_damage = |error: Error| {
+            if error.kind() != Kind::Difference || !self.archive.is_ours() {
+                return error;
+            }
+            let hint = error
+                .hint()
+                .unwrap_or("replace the archive with an undamaged copy")
+                .to_owned();
+            error.with_salvage_hint(hint)
+        };
+        self.contents.get_or_try_init(read).await.map_err(as_damage)
     }
 }
