@@ -29,6 +29,7 @@ pub struct DataSet {
     pub ids: Ids,
     /// The vector index is built while the objects are stored.
     pub has_index: bool,
+    pub replicas: u32,
 }
 
 impl DataSet {
@@ -36,7 +37,7 @@ impl DataSet {
         let text = |name: &str| json!({"name": name, "dataType": ["text"]});
         json!({
             "class": self.collection, "vectorizer": "none", "vectorIndexType": "hnsw",
-            "vectorIndexConfig": {"skip": !self.has_index},
+            "vectorIndexConfig": {"skip": !self.has_index}, "replicationConfig": {"factor": self.replicas},
             "properties": [text("title"), text("body"), {"name": "views", "dataType": ["int"]},
                 {"name": "score", "dataType": ["number"]}, {"name": "published", "dataType": ["date"]},
                 {"name": "tags", "dataType": ["text[]"]}],

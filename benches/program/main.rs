@@ -19,6 +19,7 @@ mod measure;
 mod ours;
 mod reads;
 mod references;
+mod replicas;
 mod table;
 mod wire;
 
@@ -60,10 +61,16 @@ struct Args {
     /// Objects of 1536 dimensions
     #[arg(long, default_value_t = 20_000)]
     d2: u64,
+    /// Objects that `catch-up` moves
+    #[arg(long, default_value_t = 5_000_000)]
+    many: u64,
+    /// The program that `replicas` and `catch-up` run
+    #[arg(long, default_value = "target/release/elysiactl")]
+    program: PathBuf,
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, references (comma-separated)
+    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, references, replicas, catch-up (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',
@@ -171,7 +178,8 @@ struct Run {
 
 const JSON_LINES: (Format, Codec) = (Format::Jsonl, Codec::Zstd);
 
-const COLLECTIONS: [&str; 11] = [
+const COLLECTIONS: [&str; 12] = [
+    "BenchReplicas",
     "BenchRefs",
     "BenchRefsCopy",
     "BenchFewRefs",
@@ -192,6 +200,7 @@ fn set(collection: &str, objects: u64, dimensions: usize) -> DataSet {
         dimensions,
         ids: Ids::Random,
         has_index: false,
+        replicas: 1,
     }
 }
 
@@ -205,6 +214,9 @@ impl Run {
         self.load(&d1).await?;
         if wants("read") || wants("formats") || wants("codecs") {
             self.load(&d2).await?;
+        }
+        if wants("replicas") {
+            self.load(&replicas::replicated(d1.objects)).await?;
         }
         if wants("ids") {
             self.load(&DataSet {
@@ -233,6 +245,12 @@ impl Run {
             }
             if wants("ids") {
                 self.clustered_ids(table);
+            }
+            if wants("replicas") {
+                self.save_replicas(table, round)?;
+            }
+            if wants("catch-up") {
+                self.catch_up(table)?;
             }
         }
         // Apart: what is read while a server still sorts what was written is no measure of reading.

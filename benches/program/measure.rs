@@ -6,6 +6,8 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Failure;
+
 /// What a child found out about itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Measured {
@@ -95,14 +97,44 @@ pub fn child(words: &[String]) -> Measured {
     serde_json::from_str(line).unwrap_or_else(|_| panic!("`{}` reported nothing", words.join(" ")))
 }
 
-/// User and system time of this process; 0 where there is no `/proc`.
+/// Runs a job of elysiactl, which writes its objects and its memory to the file `metrics`.
+pub fn program(mut command: Command, metrics: &Path) -> Result<Measured, Failure> {
+    let (began, cpu_before) = (Instant::now(), seconds_at(OF_CHILDREN));
+    let status = command.arg("--metrics-file").arg(metrics).status()?;
+    if !status.success() {
+        return Err(format!("the program failed: {status}").into());
+    }
+    let (seconds, text) = (began.elapsed(), std::fs::read_to_string(metrics)?);
+    let metric = |name: &str| {
+        let line = text.lines().find(|line| line.starts_with(name));
+        let value = line.and_then(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
+        value.ok_or(format!("there is no metric {name}"))
+    };
+    Ok(Measured {
+        seconds: seconds.as_secs_f64(),
+        cpu_seconds: seconds_at(OF_CHILDREN) - cpu_before,
+        peak_mb: metric("elysiactl_memory_peak_bytes")? as f64 / f64::from(1 << 20),
+        objects: metric("elysiactl_objects")?,
+        disk_mb: 0.0,
+    })
+}
+
+/// Where `/proc/self/stat` has the times of this process, and of its children that have ended.
+const OWN: usize = 11;
+const OF_CHILDREN: usize = 13;
+
 fn cpu_seconds() -> f64 {
+    seconds_at(OWN)
+}
+
+/// User and system time; 0 where there is no `/proc`.
+fn seconds_at(position: usize) -> f64 {
     const TICKS_PER_SECOND: f64 = 100.0;
     let text = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let after_name = text.rsplit(") ").next().unwrap_or("");
     let ticks = after_name
         .split(' ')
-        .skip(11)
+        .skip(position)
         .take(2)
         .filter_map(|ticks| ticks.parse::<f64>().ok());
     ticks.sum::<f64>() / TICKS_PER_SECOND
