@@ -42,6 +42,15 @@ groups:
           summary: "No drill of {{ $labels.collection }} has passed for {{ $value | humanizeDuration }}"
           description: "Read the output of the last `elysiactl backups drill`."
 
+      - alert: WeaviateStandbyBehind
+        expr: time() - elysiactl_standby_synced_timestamp_seconds > 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby {{ $labels.collection }} is {{ $value | humanizeDuration }} behind its source"
+          description: "Run `elysiactl jobs ls` on the machine of the syncs, and read the output of the last run."
+
       - alert: WeaviateObjectsRejected
         expr: elysiactl_rejects_total > 0
         labels:

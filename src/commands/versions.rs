@@ -4,7 +4,7 @@
 //! object before it vectorizes it, so a write may appear minutes after its stamp.
 //!
 //! The file is a sequence of runs, each sorted and with a checksum; of a repeated key the last run counts. Memory holds
-//! the first and last key of each run. The file is not synced: an object without a version is compared by its contents.
+//! the first and last key of each run. The file is synced only on request: an object without a version is compared by its contents.
 
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
@@ -129,6 +129,11 @@ impl Versions {
     /// Records the same version for all these objects.
     pub fn set(&self, keys: &[Key], version: Version) -> Result<()> {
         self.add(keys.iter().map(|key| (key.clone(), version)))
+    }
+
+    /// Makes the recorded versions durable.
+    pub fn make_durable(&self) -> Result<()> {
+        self.file.sync_data().doing(|| self.cannot_write())
     }
 
     /// Forgets all versions. No reader may be in use.

@@ -30,6 +30,7 @@ mod rejects;
 mod runs;
 mod space;
 mod stamp;
+mod standbys;
 mod state;
 mod state_dir;
 
@@ -44,6 +45,7 @@ pub use obligation::Obligation;
 pub use reached::{HeaderFrom, KeyFrom, Reached};
 pub use rejects::Rejects;
 pub(crate) use runs::RunFolder;
+pub(crate) use standbys::StandbyFolder;
 pub use state::{State, Stopped};
 pub use state_dir::{Listed, StateDir};
 pub use store::retained_ids::{KeptBatch, KeptIds};

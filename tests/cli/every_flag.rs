@@ -245,6 +245,8 @@ const COPY: &[Case] = &[
     ),
     ("Article New --block-writes", &["--leave-blocked"]),
     ("Article New --verify", &["--tenant-for-all one"]),
+    ("Article New", &["--sync"]),
+    ("Article New --sync", &["--max-deletes 5"]),
     ("Article --to :", &["--catch-up", "--name Article=New"]),
     (
         "Article Author",

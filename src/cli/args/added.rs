@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use super::keys::{DecryptFlags, DifferentialFlags, EncryptFlags, IndexKeyFlags};
 use super::{Cli, values};
 use crate::archive::{ColumnOptions, VectorType};
+use crate::commands::request::MaxDeletes;
 use crate::error::{Error, Kind, Result};
 
 type Augment = fn(Command) -> Command;
@@ -184,11 +185,17 @@ pub(crate) struct PruneFlags {
     pub retire: bool,
 }
 
-#[derive(Args, Clone, Debug, Default)]
+#[derive(Args, Clone, Debug)]
 pub(crate) struct CopyFlags {
     /// Copy a collection without tenants into this tenant of the target
     #[arg(long, value_name = "TENANT", conflicts_with_all = ["tenants", "shards"])]
     pub tenant_for_all: Option<String>,
+    /// Keep the target as a standby: the first run creates it, and each later one copies and deletes what has changed
+    #[arg(long, conflicts_with_all = ["merge", "catch_up", "block_writes", "switch_alias", "tenant_for_all"])]
+    pub sync: bool,
+    /// Refuse a sync that would delete more objects of a standby than this number or share
+    #[arg(long, value_name = "N|N%", default_value = "10%", requires = "sync")]
+    pub max_deletes: MaxDeletes,
 }
 
 #[derive(Args, Clone, Debug, Default)]

@@ -44,7 +44,7 @@ const GROUPS: [(&str, &str); 17] = [
     ),
     (
         "While applications write",
-        "catch-up block-writes block-writes-at-most switch-alias drain leave-blocked",
+        "catch-up block-writes block-writes-at-most switch-alias drain leave-blocked sync max-deletes",
     ),
     (
         "Server of the target",

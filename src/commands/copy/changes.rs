@@ -103,9 +103,9 @@ impl Changes {
 
 /// One of the two collections.
 pub(super) struct End {
-    keys: CollectionSource,
-    objects: CollectionSource,
-    shape: Arc<Shape>,
+    pub keys: CollectionSource,
+    pub objects: CollectionSource,
+    pub shape: Arc<Shape>,
 }
 
 impl End {
@@ -356,7 +356,7 @@ impl Comparison {
     }
 }
 
-type Contents = HashMap<Key, Content>;
+pub(super) type Contents = HashMap<Key, Content>;
 
 /// A group of compared objects.
 #[derive(Default)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::plan::alias;
+use crate::commands::copy::sync::record;
 use crate::commands::lookup::LiveCollection;
 use crate::commands::obligations::definition::active;
 use crate::commands::permissions::{self, Step};
@@ -82,6 +83,8 @@ impl Ends {
 pub(super) struct RecordedEnds {
     /// Tenants of the source that the job has activated and that are treated as inactive.
     pub activated: BTreeSet<String>,
+    /// True if the job has created the target, or was about to, and has not finished it.
+    pub is_claimed: bool,
     /// The definition that the job creates, if it continues.
     pub definition: Option<Definition>,
 }
@@ -101,6 +104,8 @@ pub(in crate::commands) struct CollectionPlan {
     pub fitted: Fitted,
     /// What has the name of the target.
     pub there: Collection,
+    /// True if an earlier sync has created and filled it.
+    pub is_standby: bool,
     /// The collection that the alias of `--switch-alias` leads to.
     pub aliased: Option<CollectionName>,
     /// How long writes to all sources of the group will be refused, if they are blocked.
@@ -148,9 +153,16 @@ impl CollectionPlan {
         };
         let policy = session.context().policy;
         let look = || ends.target.collection(&request.name);
+        let there = policy.run("find the collection", look).await?;
+        let is_standby =
+            request.sync.is_some() && !earlier.is_claimed && matches!(there, Collection::Found(_));
+        if is_standby {
+            record::check(session, request, [&ends.source, &ends.target])?;
+        }
         Ok(CollectionPlan {
             request: request.clone(),
-            there: policy.run("find the collection", look).await?,
+            there,
+            is_standby,
             blocked_for: None,
             aliased: match &request.switch_alias {
                 Some(name) => alias::look_up(session, &ends.target, name).await?,
@@ -303,7 +315,7 @@ impl CollectionPlan {
         let at_target = [
             Some(Step::WriteObjects),
             (is_new && self.fitted.definition.has_tenants()?).then_some(Step::CreateTenants),
-            (blocks || request.catch_up).then_some(Step::DeleteObjects),
+            (blocks || request.catch_up || request.sync.is_some()).then_some(Step::DeleteObjects),
             request.switch_alias.as_ref().map(|_| match self.aliased {
                 Some(_) => Step::SwitchAlias,
                 None => Step::CreateAlias,

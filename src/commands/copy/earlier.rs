@@ -15,7 +15,7 @@ use crate::commands::identity::{
 use crate::commands::obligations::blocked_writes;
 use crate::commands::session::Session;
 use crate::commands::source::Inactive;
-use crate::commands::target::{decode_definitions, has_only_active_tenants};
+use crate::commands::target::{Created, decode_definitions, has_only_active_tenants};
 use crate::commands::{obligations, reconcile};
 use crate::error::Result;
 use crate::job::{Job, Member};
@@ -29,8 +29,10 @@ pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<R
         Some(text) => decode_definitions(text, &earlier.state.spec.identity)?.into_iter(),
         None => Vec::new().into_iter(),
     };
+    let owed = earlier.folder.obligations()?;
     let known = |request: &CopyOptions| {
         Ok(RecordedEnds {
+            is_claimed: Created::claim(&owed, &request.name).is_some(),
             activated: earlier.activated(&request.collection)?,
             definition: definitions.next().map(Definition::parse).transpose()?,
         })
@@ -136,7 +138,7 @@ pub(super) async fn check_in_dry_run(
         ends,
         there,
         ..
-    } in group
+    } in group.iter().filter(|it| !it.is_standby)
     {
         let (source, target) = (&request.collection, &request.name);
         if is_continued {
@@ -161,7 +163,8 @@ pub(super) async fn recognise_targets(
     earlier: &Earlier,
 ) -> Result<Fate> {
     let mut fate = Fate::Continues;
-    for (member, planned) in (0..).zip(group) {
+    // The record of a standby identifies it.
+    for (member, planned) in (0..).zip(group).filter(|(_, it)| !it.is_standby) {
         let tally = |job: &Job| match planned.request.merge {
             // A merge is planned again as a whole.
             true => job.tally,

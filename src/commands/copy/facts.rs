@@ -16,6 +16,8 @@ use crate::weaviate::TenantState;
 /// The stages before and after the objects are written.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
+    /// With `--sync`, before a new standby is created: refuse what the sync of the existing ones would refuse.
+    CheckStandbys,
     /// Create the target collection.
     Create,
     /// With `--on-conflict fail`: compare both ends before anything is written.
@@ -32,6 +34,8 @@ pub(super) enum Stage {
     Compare,
     /// Compare every object while every tenant of the target is active.
     Verify,
+    /// With `--sync`: make the record of a new standby.
+    RecordStandby,
     /// Set tenant states and automation flags, and create aliases.
     Settle,
     /// With `--switch-alias`: point the alias at the target.
@@ -40,6 +44,8 @@ pub(super) enum Stage {
     CutOver,
     /// Hand the collection over to the user: a restart must not delete it any more.
     Release,
+    /// With `--sync`: bring every standby to the state of its source.
+    Sync,
 }
 
 impl engine::Stage for Stage {
@@ -57,6 +63,9 @@ impl engine::Stage for Stage {
             Stage::SwitchAlias => "switch alias",
             Stage::CutOver => "cut over",
             Stage::Release => "release",
+            Stage::CheckStandbys => "check standbys",
+            Stage::RecordStandby => "record standby",
+            Stage::Sync => "sync",
         }
     }
 }
@@ -87,6 +96,25 @@ pub(super) struct MemberFacts {
     pub is_released: bool,
     /// The result of [`Stage::FindIds`].
     pub distinct_ids: Option<u64>,
+    /// The result of [`Stage::Sync`].
+    #[serde(default)]
+    pub synced: Option<Synced>,
+}
+
+/// The result of [`Stage::Sync`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Synced {
+    pub copied: u64,
+    /// With the objects of deleted tenants.
+    pub deleted: u64,
+    pub tenants_created: u64,
+    pub tenants_deleted: u64,
+    /// Inactive tenants that were left as they are, on request.
+    pub tenants_skipped: u64,
+    /// The objects that could not be copied, sorted. The next sync tries them again.
+    pub rejects: Vec<Reject>,
+    /// What else the standby lacks, one sentence each.
+    pub left_out: Vec<String>,
 }
 
 /// The result of [`Stage::Create`].

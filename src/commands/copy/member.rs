@@ -20,6 +20,7 @@ use crate::commands::versions::Versions;
 use crate::commands::{lookup, obligations, reconcile};
 use crate::count::counted;
 use crate::error::{Error, Result};
+use crate::event::Event;
 use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
@@ -35,6 +36,22 @@ pub(super) struct Definitions {
 }
 
 impl Definitions {
+    /// The selected properties of the source that the target lacks, except those that the user has `removed`.
+    pub fn new_properties(
+        &self,
+        request: &CopyOptions,
+        renames: &Renames,
+        removed: &BTreeSet<String>,
+    ) -> Result<Additions> {
+        let source = request.subset.narrow(with_names(&self.source, renames)?)?;
+        let mut wanted = source.properties()?;
+        wanted.retain(|it| {
+            !(removed.contains(&it.name) || request.skip_references && it.is_reference())
+        });
+        let names = wanted.into_iter().map(|property| property.name).collect();
+        Additions::of(&with_properties(&source, &names)?, &self.target)
+    }
+
     /// True if the source has other vectors than before. Dropping one changes objects without a new update time.
     pub fn has_other_vectors_than(&self, before: &Definition) -> Result<bool> {
         let names = |it: &Definition| Ok::<_, Error>((it.vectors()?.named, dropped_vectors(it)?));
@@ -63,6 +80,8 @@ pub(super) struct Member<'a> {
     pub version: String,
     /// True if an earlier run has worked on it.
     pub is_resumed: bool,
+    /// True if an earlier sync has created and filled the target.
+    pub is_standby: bool,
     /// The start of the job by the source's clock, in Unix milliseconds.
     pub began: i64,
     pub target: Target<'a>,
@@ -99,17 +118,20 @@ impl Member<'_> {
 
     /// The selected properties that the source has gained during the copy and the target lacks.
     pub fn new_properties(&self, facts: &MemberFacts, now: &Definitions) -> Result<Additions> {
-        let removed = &facts.created()?.removed;
-        let source = self
-            .request
-            .subset
-            .narrow(with_names(&now.source, &self.renames)?)?;
-        let mut wanted = source.properties()?;
-        wanted.retain(|it| {
-            !(removed.contains(&it.name) || self.request.skip_references && it.is_reference())
-        });
-        let names = wanted.into_iter().map(|property| property.name).collect();
-        Additions::of(&with_properties(&source, &names)?, &now.target)
+        now.new_properties(&self.request, &self.renames, &facts.created()?.removed)
+    }
+
+    /// Adds properties to the target, and returns its new definition.
+    pub async fn add_properties(&self, new: &Additions) -> Result<Definition> {
+        self.source_guard.check().await?;
+        let policy = self.session.context().policy;
+        let made = policy
+            .run("add properties", || self.target.extend(new))
+            .await?;
+        let (name, words) = (&self.target.name, new.words());
+        let note = format!("new in the source and added to `{name}`: {words}");
+        self.session.reporter.event(&Event::Note(&note));
+        Ok(made)
     }
 
     /// The objects that could not be copied.

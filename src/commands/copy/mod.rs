@@ -15,6 +15,7 @@ mod replicas;
 mod report;
 mod request;
 mod source;
+mod sync;
 mod tenants;
 mod verb;
 
@@ -27,16 +28,17 @@ use super::question::{Question, Risk};
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::server::Server;
 use super::session::notes::SERVER_TIME;
-use super::session::{self, Claimed, Outcome, Running, Session};
+use super::session::{self, Claimed, Outcome, Running, Session, Unfinished};
 use super::source::Reads;
 use super::target::{
-    self, Rules, Target, Wording, encode_definitions, subject_of, take_back_all, with_complete,
+    self, Created, Rules, Target, Wording, encode_definitions, subject_of, take_back_all,
+    with_complete,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, State};
-use crate::model::{CollectionName, Tenant};
+use crate::model::{CollectionName, Tenant, matches_glob};
 use crate::sync::Mutex;
 pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
@@ -65,6 +67,11 @@ impl CopyOptions {
     /// The tenant of the target that gets the objects of this tenant of the source.
     fn tenant_in_target(&self, tenant: &Tenant) -> Tenant {
         self.added_tenant().unwrap_or_else(|| tenant.clone())
+    }
+
+    fn selects_tenant(&self, name: &str) -> bool {
+        let mut patterns = self.tenants.iter();
+        self.tenants.is_empty() || patterns.any(|pattern| matches_glob(pattern, name))
     }
 
     /// True for a collection that is neither the source nor the target.
@@ -103,6 +110,11 @@ pub(super) fn copy<'a>(
     Box::pin(async move {
         let mut operation =
             CopyOperation::connect(driver.session, source, target, requests).await?;
+        let mut driver = driver.clone();
+        // A scheduler repeats the same command.
+        if first(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
+            driver.unfinished = Unfinished::Resume;
+        }
         driver.drive(&mut operation).await
     })
 }
@@ -144,6 +156,12 @@ impl<'a> CopyOperation<'a> {
         })
     }
 
+    /// True for an unfinished sync that creates no standby. A new job finds in the records what is left to do.
+    fn replaces(&self, earlier: &Earlier) -> Result<bool> {
+        let are_syncs = first(&self.requests)?.sync.is_some() && request::is_sync(&earlier.state);
+        Ok(are_syncs && Created::all(&earlier.folder, &earlier.state)?.is_empty())
+    }
+
     /// Both servers.
     fn servers(&self) -> Result<&Ends> {
         first(&self.ends)
@@ -171,6 +189,9 @@ impl Operation for CopyOperation<'_> {
     }
 
     async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+        if self.replaces(earlier)? {
+            earlier.fate = Fate::Replaced(None);
+        }
         earlier.check_settings(self.session, &self.identity)?;
         for (member, (request, ends)) in (0..).zip(self.requests.iter().zip(&self.ends)) {
             self.recognise_one_source(member, request, ends, earlier)
@@ -195,10 +216,17 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         finished: &State,
     ) -> Result<Option<Outcome>> {
+        if request::is_sync(finished) {
+            return Ok(None);
+        }
         already_done::answer_again(self.session, group, finished).await
     }
 
     async fn dry_run(&self, group: &Vec<CollectionPlan>, earlier: Option<&Earlier>) -> Result<()> {
+        let earlier = match earlier {
+            Some(earlier) if self.replaces(earlier)? => None,
+            earlier => earlier,
+        };
         for planned in group {
             plan::dry_run::dry_run(self.session, planned, group, earlier.is_some()).await?;
         }
@@ -269,7 +297,8 @@ impl Operation for CopyOperation<'_> {
         if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
             earlier::check_may_restart(self.session, group, &earlier.state).await?;
         }
-        let targets = group.iter().map(|planned| planned.existing(self.session));
+        let new = group.iter().filter(|planned| !planned.is_standby);
+        let targets = new.map(|planned| planned.existing(self.session));
         target::make_room(targets.collect(), earlier).await
     }
 
@@ -293,7 +322,7 @@ impl Operation for CopyOperation<'_> {
         };
         // The number of selected objects and of those in inactive tenants is unknown.
         let is_known = |it: &CollectionPlan| {
-            it.seen.to_activate.is_empty() && !it.request.subset.selects_objects()
+            !it.is_standby && it.seen.to_activate.is_empty() && !it.request.subset.selects_objects()
         };
         let server_time = first(group)?.seen.server_time;
         new.create(self.identity.clone(), fill, |state| {
@@ -349,6 +378,10 @@ async fn give_up(verb: Copy<'_>, error: Error) -> Error {
         );
     }
     take_back_all(verb.members.iter().map(|it| &it.target).collect(), &error).await;
+    if verb.is_sync() {
+        // It may have changed a standby without a batch in its journal. The next sync replaces the job.
+        return error;
+    }
     drop(verb);
     session.forget_refused(folder, error, |folder, _| folder.remove())
 }
@@ -366,7 +399,9 @@ fn verb<'a>(
         session: operation.session,
         members: members.collect::<Result<_>>()?,
         folder: claimed.folder.clone(),
-        moves_together: request::switches_aliases(state) || request::block_writes(state)?.is_some(),
+        moves_together: request::is_sync(state)
+            || request::switches_aliases(state)
+            || request::block_writes(state)?.is_some(),
         judged: OnceLock::new(),
         finished: Mutex::default(),
     })
@@ -400,6 +435,7 @@ fn member<'a>(
         renames: planned.renames,
         version: planned.ends.version,
         is_resumed: claimed.is_resumed,
+        is_standby: planned.is_standby,
         began,
         target: Target {
             session,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::commands::copy::changes::Changes;
 use crate::commands::copy::expiry::restart_of_lifetimes;
-use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::facts::{MemberFacts, Synced};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::copy::request::{CATCH_UP, block_writes};
@@ -32,6 +32,47 @@ pub(super) struct Judged {
 
 impl Member<'_> {
     pub(super) fn judge(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
+        let (summary, rejects) = match &facts.synced {
+            Some(done) => (self.summarise_sync(job, done)?, done.rejects.clone()),
+            None => self.judge_copy(job, facts)?,
+        };
+        let tally = summary.tally;
+        let digests = facts
+            .verification()
+            .ok()
+            .and_then(|found| found.digests.as_ref());
+        let left_blocked = left_blocked::total(&self.target.folder)?;
+        let mut report = json!({
+            "source": self.request.collection.as_str(),
+            "collection": self.target.name.as_str(),
+            "exit_code": summary.verdict.exit_code(),
+            "accepted": tally.accepted,
+            "rejected": tally.rejected,
+            "passes": facts.caught_up().map(|done| &done.passes),
+            "writes_blocked_ms": facts.cut_over_done().map(|done| done.blocked_ms),
+            "writes_left_blocked_ms": left_blocked.map(|time| time.as_millis()),
+            "alias_switched": facts.is_switched(),
+            "source_digest": digests.map(|[_, source]| source),
+            "target_digest": digests.map(|[target, _]| target),
+            "notes": summary.notes,
+        });
+        if let Some(done) = &facts.synced {
+            report["sync"] = json!({
+                "copied": done.copied,
+                "deleted": done.deleted,
+                "tenants_created": done.tenants_created,
+                "tenants_deleted": done.tenants_deleted,
+            });
+        }
+        Ok(Judged {
+            summary,
+            rejects,
+            report,
+        })
+    }
+
+    /// The summary, and the objects that are still rejected.
+    fn judge_copy(&self, job: &Job, facts: &MemberFacts) -> Result<(Summary, Vec<Reject>)> {
         let mut tally = job.tally_of(self.number);
         tally.accepted += facts.changes()?.copied_late;
         let rejects = match facts.caught_up() {
@@ -48,31 +89,46 @@ impl Member<'_> {
                     .collect()
             }
         };
-        let summary = self.summarise((job, tally), facts, &rejects)?;
-        let digests = facts
-            .verification()
-            .ok()
-            .and_then(|found| found.digests.as_ref());
-        let left_blocked = left_blocked::total(&self.target.folder)?;
-        let report = json!({
-            "source": self.request.collection.as_str(),
-            "collection": self.target.name.as_str(),
-            "exit_code": summary.verdict.exit_code(),
-            "accepted": tally.accepted,
-            "rejected": tally.rejected,
-            "passes": facts.caught_up().map(|done| &done.passes),
-            "writes_blocked_ms": facts.cut_over_done().map(|done| done.blocked_ms),
-            "writes_left_blocked_ms": left_blocked.map(|time| time.as_millis()),
-            "alias_switched": facts.is_switched(),
-            "source_digest": digests.map(|[_, source]| source),
-            "target_digest": digests.map(|[target, _]| target),
-            "notes": summary.notes,
-        });
-        Ok(Judged {
-            summary,
-            rejects,
-            report,
+        Ok((self.summarise((job, tally), facts, &rejects)?, rejects))
+    }
+
+    fn summarise_sync(&self, job: &Job, done: &Synced) -> Result<Summary> {
+        let mut tally = job.tally_of(self.number);
+        tally.accepted += done.copied;
+        tally.rejected = done.rejects.len() as u64;
+        let mut notes = vec![format!(
+            "standby: {} copied, {} deleted",
+            counted(tally.accepted, "object"),
+            grouped(done.deleted)
+        )];
+        if done.tenants_created + done.tenants_deleted > 0 {
+            notes.push(format!(
+                "standby: {} created, {} deleted",
+                counted(done.tenants_created, "tenant"),
+                grouped(done.tenants_deleted)
+            ));
+        }
+        if done.tenants_skipped > 0 {
+            let tenants = counted(done.tenants_skipped, "inactive tenant");
+            notes.push(format!("left out: {tenants}"));
+        }
+        let mut verdict = judge_rejects(&done.rejects, 0, &mut notes);
+        if !done.left_out.is_empty() {
+            verdict = verdict.max(Verdict::Incomplete);
+        }
+        notes.extend(done.left_out.iter().cloned());
+        Ok(Summary {
+            verdict: verdict.max(self.judge_replicas(&mut notes)?),
+            tally,
+            notes,
         })
+    }
+
+    /// Adds what is known about the replicas of both ends.
+    fn judge_replicas(&self, notes: &mut Vec<String>) -> Result<Verdict> {
+        let verdict = replicas::note(&self.target.folder, notes)?;
+        notes.extend(self.assurance().sentence()?);
+        Ok(verdict.max(self.assurance().verdict()?))
     }
 
     fn summarise(
@@ -81,7 +137,7 @@ impl Member<'_> {
         facts: &MemberFacts,
         rejects: &[Reject],
     ) -> Result<Summary> {
-        let (mut notes, folder) = (Vec::new(), &self.target.folder);
+        let mut notes = Vec::new();
         let mut verdict = judge_rejects(rejects, facts.changes()?.gone, &mut notes);
         verdict = verdict.max(judge_changes(facts.changes()?, &mut notes));
         notes.extend(self.request.subset.sentences(tally.accepted));
@@ -105,9 +161,7 @@ impl Member<'_> {
         }
         notes.extend(FoundConflicts::of(job, self.number).sentence());
         verdict = verdict.max(self.judge_migration(job, facts, &mut notes)?);
-        verdict = verdict.max(replicas::note(folder, &mut notes)?);
-        verdict = verdict.max(self.assurance().verdict()?);
-        notes.extend(self.assurance().sentence()?);
+        verdict = verdict.max(self.judge_replicas(&mut notes)?);
         if self.is_to_be_verified()? {
             let found = facts.verification()?;
             notes.extend(found.findings.iter().cloned());

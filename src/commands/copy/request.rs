@@ -18,6 +18,8 @@ const DEFINITION: &str = "definition";
 const REFERENCES: &str = "references";
 /// A setting of the identity: the value of `--tenant-for-all`.
 const TENANT_FOR_ALL: &str = "tenant for all";
+/// A setting of the identity, set by `--sync`.
+const SYNC: &str = "sync";
 
 /// Set if `--force-schema` was given.
 const FORCE_SCHEMA: Flag = Flag::named("force schema");
@@ -57,6 +59,9 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     if let Some(name) = &request.tenant_for_all {
         settings.push((TENANT_FOR_ALL.to_owned(), name.clone()));
     }
+    if request.sync.is_some() {
+        settings.push((SYNC.to_owned(), "yes".to_owned()));
+    }
     Ok(request.subset.identify(Identity {
         collections: if sources.len() > 1 {
             sources
@@ -82,6 +87,11 @@ pub(super) fn first<T>(group: &[T]) -> Result<&T> {
 /// True if the user has changed the definitions.
 pub(super) fn is_reshaped(state: &State) -> bool {
     state.spec.identity.setting(DEFINITION).is_some()
+}
+
+/// True if the targets of the job are standbys.
+pub(super) fn is_sync(state: &State) -> bool {
+    state.spec.identity.setting(SYNC).is_some()
 }
 
 /// True if any run has named an alias for one of the collections.

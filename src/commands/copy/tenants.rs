@@ -6,7 +6,7 @@ use crate::commands::copy::changes::Changes;
 use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
 use crate::commands::copy::member::Member;
 use crate::error::Result;
-use crate::model::{Tenant, matches_glob};
+use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
 /// The current tenants of the source, compared with those of the target.
@@ -58,7 +58,7 @@ impl Member<'_> {
             let name = tenant.name.as_str();
             let is_left_out = || {
                 let was_there = created.known.contains(name) && !followed.deleted.contains(name);
-                was_there || !self.selects(name)
+                was_there || !self.request.selects_tenant(name)
             };
             match (copied.remove(name), tenant.status) {
                 (Some(_), TenantStatus::Hot) => found.active.push(Tenant::named(name)),
@@ -72,10 +72,5 @@ impl Member<'_> {
         found.deleted = copied.into_keys().map(str::to_owned).collect();
         found.active.sort();
         Ok(found)
-    }
-
-    fn selects(&self, name: &str) -> bool {
-        let mut patterns = self.request.tenants.iter();
-        self.request.tenants.is_empty() || patterns.any(|pattern| matches_glob(pattern, name))
     }
 }

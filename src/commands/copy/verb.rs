@@ -9,6 +9,7 @@ use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::Judged;
 use crate::commands::copy::request::{CATCH_UP, block_writes, switches_aliases};
+use crate::commands::copy::sync;
 use crate::commands::session::rejects::{self, SameReason};
 use crate::commands::session::{Session, add_to_report};
 use crate::commands::target::{Finished, dependents};
@@ -40,6 +41,10 @@ fn is_open(job: &Job, member: &Member<'_>, facts: &MemberFacts) -> bool {
 }
 
 impl Copy<'_> {
+    pub fn is_sync(&self) -> bool {
+        self.members.iter().any(|it| it.request.sync.is_some())
+    }
+
     fn note_finished(&self, job: &Job, facts: &CopyFacts) -> Result<()> {
         let mut finished = Vec::new();
         for (member, facts) in self
@@ -84,7 +89,10 @@ impl Copy<'_> {
 
 /// Collections that refer to each other are created in two steps.
 async fn create(mut group: Vec<Participant<'_>>) -> Result<()> {
-    group.retain(|(_, facts)| facts.created().is_err());
+    for (member, facts) in &mut group {
+        facts.is_released = member.is_standby;
+    }
+    group.retain(|(_, facts)| !facts.is_released && facts.created().is_err());
     for (member, _) in &group {
         let made = member.target.make_without_references().await;
         made.map_err(|error| error.of_member(member.number))?;
@@ -121,6 +129,7 @@ async fn run_one(
         }
         Stage::Compare => facts.compare(member.compare(job, facts).await?),
         Stage::Verify => facts.verify(member.verify(facts).await?),
+        Stage::RecordStandby => sync::record_standby(member, job, facts).await?,
         Stage::Settle => facts.settle(member.settle(facts).await?),
         Stage::Release => {
             member.target.remember_what_is_left().await?;
@@ -139,7 +148,10 @@ impl Verb for Copy<'_> {
     fn before(&self, _: &CopyFacts) -> Result<Vec<Stage>> {
         let mut requests = self.members.iter().map(|member| &member.request);
         let fails = requests.any(|it| it.merge && it.on_conflict == ConflictPolicy::Fail);
-        let mut stages = vec![Stage::Create];
+        let creates_any = self.members.iter().any(|it| !it.is_standby);
+        let checks = creates_any && self.members.iter().any(|it| it.is_standby);
+        let mut stages = Vec::from_iter(checks.then_some(Stage::CheckStandbys));
+        stages.push(Stage::Create);
         stages.extend(fails.then_some(Stage::CheckConflicts));
         stages.push(Stage::CreateTenants);
         if self.members.iter().any(Member::may_repeat_ids) {
@@ -158,6 +170,7 @@ impl Verb for Copy<'_> {
             .members
             .iter()
             .any(|it| it.is_switched() == Some(true));
+        let is_sync = self.is_sync();
         let stages = [
             (
                 Stage::CheckReplicas,
@@ -168,11 +181,13 @@ impl Verb for Copy<'_> {
                 CATCH_UP.is_in(&state) && !is_blocking && !is_switched,
             ),
             (Stage::CutOver, is_blocking),
-            (Stage::Compare, !is_blocking),
-            (Stage::Verify, stage::WANTED.is_in(&state)),
+            (Stage::Compare, !is_blocking && !is_sync),
+            (Stage::Verify, stage::WANTED.is_in(&state) && !is_sync),
+            (Stage::RecordStandby, is_sync),
             (Stage::Settle, true),
             (Stage::SwitchAlias, switches_aliases(&state) && !is_blocking),
             (Stage::Release, true),
+            (Stage::Sync, is_sync),
         ];
         let wanted = stages.into_iter().filter(|(_, is_wanted)| *is_wanted);
         Ok(wanted.map(|(stage, _)| stage).collect())
@@ -183,7 +198,7 @@ impl Verb for Copy<'_> {
         match self
             .members
             .iter()
-            .any(|it| it.has_references().unwrap_or(true))
+            .any(|it| !it.is_standby && it.has_references().unwrap_or(true))
         {
             true => vec![Pass::Objects, Pass::References],
             false => vec![Pass::Objects],
@@ -214,10 +229,12 @@ impl Verb for Copy<'_> {
             let is_late = matches!(stage, Stage::Verify)
                 && facts.is_released
                 && facts.verification().is_err();
-            is_late || is_open(job, member, facts)
+            is_late || matches!(stage, Stage::Sync) || is_open(job, member, facts)
         });
         match stage {
             Stage::Create => create(group).await?,
+            Stage::CheckStandbys => sync::check_standbys(&self.members).await?,
+            Stage::Sync => sync::sync(&mut group).await?,
             Stage::CatchUp => migration::catch_up(&mut group).await?,
             Stage::CutOver => migration::cut_over(job, &mut group).await?,
             Stage::SwitchAlias => migration::switch_aliases(job, &mut group).await?,
@@ -228,7 +245,7 @@ impl Verb for Copy<'_> {
                 }
             }
         }
-        if matches!(stage, Stage::Release) {
+        if matches!(stage, Stage::Release) && !self.is_sync() {
             self.note_finished(job, &facts)?;
         }
         Ok(facts)

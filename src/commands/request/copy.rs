@@ -1,5 +1,7 @@
 //! The options of a copy.
 
+use std::fmt;
+use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -49,6 +51,9 @@ pub struct CopyOptions {
     /// The tenant that gets the objects of a source without tenants.
     #[serde(default)]
     pub tenant_for_all: Option<String>,
+    /// Set to keep the target as a standby, with the most that one run may delete there.
+    #[serde(default)]
+    pub(crate) sync: Option<MaxDeletes>,
     /// Stands for `reshape` in a job that has recorded only the changed definition: the hash of the changes.
     pub(crate) reshape_hash: Option<String>,
 }
@@ -74,6 +79,7 @@ impl CopyOptions {
             switch_alias: None,
             block_writes: None,
             tenant_for_all: None,
+            sync: None,
             reshape_hash: None,
         }
     }
@@ -88,4 +94,47 @@ pub struct BlockWrites {
     pub stays: bool,
     /// How long the source stays blocked after an alias was switched; `None` to choose by the server.
     pub drain: Option<Duration>,
+}
+
+/// The most objects that one sync may delete in a standby.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum MaxDeletes {
+    Objects(u64),
+    /// Of the objects in the standby.
+    Percent(f64),
+}
+
+impl MaxDeletes {
+    pub fn allows(self, deleted: u64, of: u64) -> bool {
+        match self {
+            MaxDeletes::Objects(most) => deleted <= most,
+            MaxDeletes::Percent(most) => deleted as f64 * 100.0 <= most * of as f64,
+        }
+    }
+}
+
+impl fmt::Display for MaxDeletes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            MaxDeletes::Objects(most) => write!(f, "{most}"),
+            MaxDeletes::Percent(most) => write!(f, "{most}%"),
+        }
+    }
+}
+
+impl FromStr for MaxDeletes {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parsed = match text.strip_suffix('%') {
+            Some(number) => {
+                let percent = number.trim_end().parse::<f64>().ok();
+                let percent = percent.filter(|it| (0.0..=100.0).contains(it));
+                percent.map(MaxDeletes::Percent)
+            }
+            None => text.parse().ok().map(MaxDeletes::Objects),
+        };
+        parsed.ok_or("expected a number of objects, or a share from 0% to 100%")
+    }
 }

@@ -27,6 +27,7 @@ pub(crate) use access::AccessOptions;
 pub(crate) use backup::EncryptTo;
 pub use backup::{BackupOptions, BlockedUntil, Differential, Labels};
 pub use clear::{ClearInactive, ClearMethod, ClearOptions};
+pub(crate) use copy::MaxDeletes;
 pub use copy::{BlockWrites, CopyOptions};
 pub(crate) use drill::{DrillOptions, DrillSettings};
 pub use limits::Limits;
@@ -173,9 +174,10 @@ impl Work {
                 );
             }
             Work::Copy(all) => {
-                let merged = all.iter().filter(|it| it.merge);
-                needs.destroyed = merged.map(|it| it.name.to_string()).collect();
-                let replaces = all.iter().any(|it| it.merge || it.switch_alias.is_some());
+                let overwritten = all.iter().filter(|it| it.merge || it.sync.is_some());
+                needs.destroyed = overwritten.map(|it| it.name.to_string()).collect();
+                let switches = all.iter().any(|it| it.switch_alias.is_some());
+                let replaces = switches || !needs.destroyed.is_empty();
                 needs.main = either(replaces, Access::Destroy, Access::Write);
                 let blocks = all.iter().any(|it| it.block_writes.is_some());
                 needs.source = Some(either(blocks, Access::Destroy, Access::Read));

@@ -39,6 +39,12 @@ impl Content {
         }
     }
 
+    /// A short hash of everything except the references, which is never the smallest or the largest number.
+    pub fn fingerprint(&self) -> i64 {
+        let first = self.hash.first_chunk().copied().unwrap_or_default();
+        i64::from_le_bytes(first) >> 1
+    }
+
     /// True if only the times may differ.
     pub fn equals(&self, other: &Content) -> bool {
         self.compare(other) == Match::Equal

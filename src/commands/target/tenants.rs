@@ -113,6 +113,11 @@ impl Target<'_> {
     ) -> Result<Aliases> {
         self.deactivate(made, tenants).await?;
         obligations::settle(self.session, &self.folder, &self.client, &self.name).await?;
+        self.make_aliases(aliases, server).await
+    }
+
+    /// Creates the aliases that are missing. Returns those that cannot be created.
+    pub async fn make_aliases(&self, aliases: &[String], server: (u32, u32)) -> Result<Aliases> {
         let mut left = Aliases::default();
         if !Capability::Aliases.is_in(server) {
             left.unknown = aliases.to_vec();

@@ -49,6 +49,10 @@ struct Collections {
     existing: Option<Vec<CollectionName>>,
     /// True if their jobs are drills, which have a result for each collection of their group.
     are_drilled: bool,
+    /// The labels of the standbys that the run syncs.
+    standbys: Vec<Labels>,
+    /// The start of that sync, in Unix seconds.
+    sync_started: i64,
 }
 
 impl Collections {
@@ -112,10 +116,16 @@ impl Metrics {
     pub(crate) fn expect(&self, work: &Work) -> Result<()> {
         self.collections.lock().selected = work.members().len();
         self.collections.lock().are_drilled = matches!(work, Work::Drill(_));
+        let (kind, time) = (work.kind().to_string(), self.clock.time().as_second());
+        if let Work::Copy(all) = work {
+            let standbys = all.iter().filter(|copy| copy.sync.is_some());
+            let labels = standbys.map(|copy| numbers::of_kind(&kind, copy.name.as_str()));
+            let mut collections = self.collections.lock();
+            (collections.standbys, collections.sync_started) = (labels.collect(), time);
+        }
         let Work::Backup(all) = work else {
             return Ok(());
         };
-        let (kind, time) = (work.kind().to_string(), self.clock.time().as_second());
         for backup in all.iter().filter(|backup| is_whole(backup)) {
             let labels = numbers::of_kind(&kind, backup.collection.as_str());
             self.numbers.attempted(&labels, time);
@@ -157,6 +167,10 @@ impl Metrics {
         let collections = self.collections.lock();
         self.numbers
             .keep_times(&file.read(), |name| collections.is_deleted(name));
+        for labels in &collections.standbys {
+            self.numbers
+                .measure_lag(labels, self.clock.time().as_second());
+        }
         file.write(&self.numbers.text())
     }
 }
@@ -214,6 +228,12 @@ impl Reporter for Metrics {
                 let time = self.clock.time().as_second();
                 current.is_unproven = Assurance::among(&summary.notes).is_some();
                 current.success = is_complete.then_some((labels, time));
+                if summary.verdict == Verdict::Complete {
+                    let collections = self.collections.lock();
+                    for labels in &collections.standbys {
+                        self.numbers.was_synced(labels, collections.sync_started);
+                    }
+                }
             }
             _ => {}
         }

@@ -24,6 +24,8 @@ const SUCCESS: &str = "elysiactl_last_success_timestamp_seconds";
 const UNPROVEN: &str = "elysiactl_last_unproven_timestamp_seconds";
 /// The time when a collection was first selected, which is read back, too.
 const FIRST_ATTEMPT: &str = "elysiactl_first_attempt_timestamp_seconds";
+/// The start of the last complete sync of a standby, which is read back, too.
+const SYNCED: &str = "elysiactl_standby_synced_timestamp_seconds";
 /// What the last drill has measured, which is read back, too.
 const DRILL_SECONDS: &str = "elysiactl_drill_restore_seconds";
 const DRILL_RECALL: &str = "elysiactl_drill_recall_ratio";
@@ -52,6 +54,8 @@ pub(super) struct Numbers {
     drill_recalls: Fractions,
     differential_objects: Family<Labels, Gauge>,
     saved_bytes: Family<Labels, Gauge>,
+    synced: Family<Labels, Gauge>,
+    lags: Family<Labels, Gauge>,
     memory: Gauge,
     peak_memory: Gauge,
 }
@@ -98,6 +102,8 @@ impl Numbers {
             drill_recalls: Family::default(),
             differential_objects: Family::default(),
             saved_bytes: Family::default(),
+            synced: Family::default(),
+            lags: Family::default(),
             memory: Gauge::default(),
             peak_memory: Gauge::default(),
         };
@@ -173,6 +179,16 @@ impl Numbers {
             self.saved_bytes.clone(),
         );
         registry.register(
+            SYNCED,
+            "When the last complete sync started, in Unix time; the standby has every earlier write",
+            self.synced.clone(),
+        );
+        registry.register(
+            "elysiactl_standby_lag_seconds",
+            "The time from then until the end of the last sync, complete or not",
+            self.lags.clone(),
+        );
+        registry.register(
             "elysiactl_memory_bytes",
             "Memory that this process uses",
             self.memory.clone(),
@@ -245,6 +261,22 @@ impl Numbers {
         self.saved_bytes.get_or_create(labels).set(saved as i64);
     }
 
+    /// Records the start of a complete sync, unless a later one is known.
+    pub fn was_synced(&self, labels: &Labels, time: i64) {
+        let gauge = self.synced.get_or_create(labels);
+        gauge.set(time.max(gauge.get()));
+    }
+
+    /// Sets the lag of a standby at this time, if it ever had a complete sync.
+    pub fn measure_lag(&self, labels: &Labels, now: i64) {
+        let synced = self.synced.get(labels).map(|gauge| gauge.get());
+        if let Some(synced) = synced {
+            self.lags
+                .get_or_create(labels)
+                .set(now.saturating_sub(synced));
+        }
+    }
+
     /// Records an attempt, unless an earlier one is known.
     pub fn attempted(&self, labels: &Labels, time: i64) {
         let gauge = self.first_attempts.get_or_create(labels);
@@ -277,6 +309,8 @@ impl Numbers {
                 self.succeeded(&labels, line.value as i64);
             } else if line.metric == UNPROVEN {
                 self.was_unproven(&labels, line.value as i64);
+            } else if line.metric == SYNCED {
+                self.was_synced(&labels, line.value as i64);
             } else if line.metric == FIRST_ATTEMPT {
                 self.attempted(&labels, line.value as i64);
             } else if line.metric == DRILL_SECONDS && self.drill_seconds.get(&labels).is_none() {

@@ -34,7 +34,8 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         typed: &target_text,
         first: one.profile().map(|profile| (profile, source_text.as_str())),
     };
-    let replaces = args.merge || !args.switch_alias.is_empty();
+    let added = run.line.added::<CopyFlags>()?;
+    let replaces = args.merge || added.sync || !args.switch_alias.is_empty();
     let purpose = if replaces {
         Purpose::Destroy
     } else {
@@ -47,7 +48,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         args.force || !args.merge || args.resume.resume,
     );
     let names = names::all(&session, &source.connection, args).await?;
-    let (reshape, added) = (reshape(args)?, run.line.added::<CopyFlags>()?);
+    let reshape = reshape(args)?;
     let all = names
         .into_iter()
         .map(|names| options(args, &added, names, reshape.clone()));
@@ -82,6 +83,7 @@ fn options(args: &CopyArgs, added: &CopyFlags, names: Names, reshape: Reshape) -
             drain: args.drain,
         }),
         tenant_for_all: added.tenant_for_all.clone(),
+        sync: added.sync.then_some(added.max_deletes),
         ..CopyOptions::new(names.source, names.target)
     }
 }

@@ -41,10 +41,19 @@ impl Copier {
         })
     }
 
+    pub fn writes_references(&self) -> bool {
+        self.references.is_some()
+    }
+
     /// Writes the current version of these objects, which must be sorted.
     pub async fn copy(&self, member: &Member<'_>, keys: &[Key]) -> Result<Copied> {
+        self.write(member, self.comparison.read_source(keys).await?)
+            .await
+    }
+
+    /// Writes objects that were read from the source.
+    pub async fn write(&self, member: &Member<'_>, page: Page) -> Result<Copied> {
         let policy = &self.comparison.policy;
-        let page = self.comparison.read_source(keys).await?;
         let mut written = page.times()?;
         let refused = apply(policy, &self.objects, &page).await?;
         let mut rejected: BTreeSet<&Key> = refused.iter().map(|it| &it.key).collect();

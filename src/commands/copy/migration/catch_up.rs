@@ -250,17 +250,7 @@ impl<'a> CatchUp<'a> {
         self.definition = now.source.clone();
         let new = member.new_properties(self.facts, &now)?;
         if !new.is_empty() {
-            member.source_guard.check().await?;
-            let policy = member.session.context().policy;
-            now.target = policy
-                .run("add properties", || member.target.extend(&new))
-                .await?;
-            let note = format!(
-                "new in the source and added to `{}`: {}",
-                member.target.name,
-                new.words()
-            );
-            member.session.reporter.event(&Event::Note(&note));
+            now.target = member.add_properties(&new).await?;
         }
         let comparison = Comparison {
             copied: Some(self.copied.clone()),

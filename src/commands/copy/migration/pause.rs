@@ -42,7 +42,8 @@ pub(in crate::commands::copy) async fn with_heartbeat<T>(
         ..
     } = &member.target;
     let request = &member.request;
-    if request.merge && request.tenant_for_all.is_none() || !CATCH_UP.is_in(&folder.state()?) {
+    let follows = request.sync.is_some() || CATCH_UP.is_in(&folder.state()?);
+    if !follows || request.merge && request.tenant_for_all.is_none() {
         return run.await;
     }
     let Some(time) = server_time(session, client).await? else {
@@ -93,8 +94,10 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     else {
         return Ok(());
     };
+    // The record of a standby tells exactly what others have written.
+    let watched = || group.iter().filter(|it| !it.is_standby);
     // The collection of a merge is in use anyway.
-    for planned in group.iter().filter(|it| !it.request.merge) {
+    for planned in watched().filter(|it| !it.request.merge) {
         if let Some(alias) = alias_of_others(session, planned, state).await? {
             let what = format!("applications may have written through alias `{alias}`");
             return Err(in_use(planned, state, &what));
@@ -105,7 +108,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     if now.is_some_and(|now| now < since) {
         return Ok(());
     }
-    for planned in group {
+    for planned in watched() {
         let count = count_written(session, planned, since).await?;
         if count > 0 {
             let what = format!("others have written {}", counted(count, "object"));

@@ -5,8 +5,9 @@ use std::collections::HashSet;
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::blocked_writes::check_estimate;
-use crate::commands::copy::plan::plan_with;
 use crate::commands::copy::plan::questions::check_cost;
+use crate::commands::copy::plan::{plan, plan_with};
+use crate::commands::copy::sync;
 use crate::commands::obligations::definition::active;
 use crate::commands::session::estimate::{Cost, JSON, SAMPLED_TENANTS};
 use crate::commands::session::{Session, estimate};
@@ -27,6 +28,17 @@ pub(in crate::commands::copy) async fn dry_run(
     has_earlier: bool,
 ) -> Result<()> {
     let request = &planned.request;
+    if planned.is_standby {
+        let mut plan = plan(planned);
+        let decided = async {
+            planned.check(session, group).await?;
+            check_cost(planned)?;
+            sync::describe(session, planned, &mut plan).await
+        };
+        let decided = decided.await;
+        session.show_plan(&plan);
+        return decided;
+    }
     let selected = count_selected(session, planned).await?;
     let decided = decide(session, planned, group, has_earlier, selected).await;
     let conflicts = match &decided {

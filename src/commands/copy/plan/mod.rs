@@ -63,7 +63,12 @@ pub(in crate::commands::copy) fn plan_with(
             format!("expired objects are left out; {words}"),
         );
     }
-    plan.field("conflicts", conflicts);
+    match request.sync {
+        Some(limit) => plan
+            .flag("first sync", !planned.is_standby)
+            .field("max deletes", limit),
+        None => plan.field("conflicts", conflicts),
+    };
     if let Some(alias) = &request.switch_alias {
         plan.field(
             "alias",

@@ -1,0 +1,113 @@
+//! Activates the inactive tenants of a source and its standby, a few at a time.
+
+use std::collections::BTreeSet;
+
+use crate::commands::copy::sync::standby::Standby;
+use crate::commands::copy::sync::tenants::TenantPair;
+use crate::commands::obligations;
+use crate::error::Result;
+use crate::journal::Obligation;
+use crate::model::{Key, ObjectId, Tenant};
+use crate::weaviate::{TenantState, TenantStatus};
+
+/// The maximum number of inactive tenants of a collection that are active at the same time.
+const WINDOW: usize = 8;
+
+/// Consecutive tenants that are handled together. The windows of a collection cover all keys.
+#[derive(Default)]
+pub(super) struct Window {
+    pub tenants: Vec<Tenant>,
+    pub after: Option<Key>,
+    pub until: Option<Key>,
+}
+
+/// Divides tenants so that few of each window need an activation.
+pub(super) fn windows(
+    tenants: BTreeSet<Tenant>,
+    needs_activation: impl Fn(&Tenant) -> bool,
+) -> Vec<Window> {
+    let (mut windows, mut window, mut activated) = (Vec::new(), Window::default(), 0);
+    for tenant in tenants {
+        activated += usize::from(needs_activation(&tenant));
+        let end = Key::of(ObjectId::MAX).in_tenant(&tenant);
+        window.tenants.push(tenant);
+        if activated == WINDOW {
+            window.until = Some(end.clone());
+            windows.push(std::mem::take(&mut window));
+            (window.after, activated) = (Some(end), 0);
+        }
+    }
+    windows.push(window);
+    windows
+}
+
+/// Tenants that are active for a while.
+#[derive(Default)]
+pub(super) struct Activated {
+    pub source: Vec<String>,
+    pub standby: Vec<String>,
+    owed: Option<Obligation>,
+}
+
+impl Standby<'_> {
+    /// The tenants of a window for which this holds.
+    pub fn tenants_in(
+        &self,
+        window: &Window,
+        holds: impl Fn(&Tenant, TenantPair) -> bool,
+    ) -> Vec<Tenant> {
+        let is_wanted = |tenant: &&Tenant| {
+            self.tenants
+                .get(*tenant)
+                .is_some_and(|it| holds(tenant, *it))
+        };
+        window.tenants.iter().filter(is_wanted).cloned().collect()
+    }
+
+    /// Activates tenants at both ends. Call [`Standby::deactivate`] afterwards, also after an error. If the run is killed, the
+    /// job deactivates those of the source, and the next sync those of the standby.
+    pub async fn activate(
+        &self,
+        source: &[Tenant],
+        standby: &[Tenant],
+        done: &mut Activated,
+    ) -> Result<()> {
+        let Some(folder) = self.folder else {
+            return Ok(());
+        };
+        (done.source, done.standby) = (names(source), names(standby));
+        let (policy, name) = (self.session.context().policy, &self.request.collection);
+        if !source.is_empty() {
+            let activate = || obligations::activate(folder, self.source, name, &done.source);
+            let owed = policy.run("activate tenants", activate).await?;
+            done.owed = Some(owed);
+        }
+        self.set_status(&done.standby, TenantStatus::Hot).await
+    }
+
+    pub async fn deactivate(&self, done: Activated) -> Result<()> {
+        if let (Some(folder), Some(owed)) = (self.folder, &done.owed) {
+            let (policy, name) = (self.session.context().policy, &self.request.collection);
+            let deactivate = || obligations::deactivate(self.source, name, &done.source);
+            policy.run("deactivate tenants", deactivate).await?;
+            folder.discharge(owed)?;
+        }
+        self.set_status(&done.standby, TenantStatus::Cold).await
+    }
+
+    /// Sets the status of tenants of the standby.
+    pub async fn set_status(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
+        let state = |name: &String| TenantState {
+            name: name.clone(),
+            status,
+        };
+        let states: Vec<TenantState> = tenants.iter().map(state).collect();
+        let (policy, name) = (self.session.context().policy, &self.request.name);
+        let set = || self.target.set_tenants(name, &states);
+        policy.run("set the status of tenants", set).await
+    }
+}
+
+pub(super) fn names<'a>(tenants: impl IntoIterator<Item = &'a Tenant>) -> Vec<String> {
+    tenants.into_iter().map(Tenant::to_string).collect()
+}

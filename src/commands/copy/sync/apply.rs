@@ -1,0 +1,406 @@
+//! Applies what the scan has found: properties and tenants, then objects, at last the states of tenants and aliases.
+//!
+//! Each object is read from both ends once more. It is written only if its contents differ, and only if the standby still
+//! has the version that a sync has left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::commands::copy::changes::GROUP;
+use crate::commands::copy::facts::Synced;
+use crate::commands::copy::member::Member;
+use crate::commands::copy::migration::batch::Copier;
+use crate::commands::copy::sync::activation::{Activated, Window, names, windows};
+use crate::commands::copy::sync::scan::Scan;
+use crate::commands::copy::sync::standby::Standby;
+use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
+use crate::commands::identity::replicas;
+use crate::commands::key_merge::KeyStream;
+use crate::commands::source::{Inactive, list_aliases};
+use crate::commands::target::lost_blobs;
+use crate::commands::versions::{Version, VersionReader};
+use crate::count::{counted, some_of};
+use crate::engine::RateLimiter;
+use crate::error::{Reaction, Result};
+use crate::event::Event;
+use crate::model::{Key, Tenant};
+use crate::pipe::{Page, Reject, Selection};
+use crate::sync::Mutex;
+use crate::weaviate::{TenantState, TenantStatus, version_numbers};
+
+/// Brings one standby to the state of its source.
+pub(super) struct Follower<'a> {
+    member: &'a Member<'a>,
+    standby: Standby<'a>,
+    scan: Scan,
+    copier: Copier,
+    rate: RateLimiter,
+    /// The objects that could not be copied, with the reasons.
+    rejected: Mutex<BTreeMap<Key, String>>,
+    done: Mutex<&'a mut Synced>,
+}
+
+/// Copies and deletes the objects of all standbys. Those of one tenant are handled together, because they may refer to each
+/// other.
+pub(super) async fn follow_objects(group: &[Follower<'_>]) -> Result<()> {
+    let tenants = group.iter().flat_map(|it| &it.scan.tenants).cloned();
+    let wakes = |tenant: &Tenant| {
+        let mut pairs = group.iter().filter_map(|it| it.standby.tenants.get(tenant));
+        pairs.any(|it| it.wakes_source() || it.is_inactive_in_standby())
+    };
+    let has_references = group.iter().any(|it| it.copier.writes_references());
+    for window in windows(tenants.collect(), wakes) {
+        let mut activated: Vec<Activated> = group.iter().map(|_| Activated::default()).collect();
+        let outcome = async {
+            for (follower, done) in group.iter().zip(&mut activated) {
+                follower.activate(&window, has_references, done).await?;
+            }
+            follow_window(group, &window).await
+        };
+        let mut outcome = outcome.await;
+        for (follower, done) in group.iter().zip(activated) {
+            outcome = outcome.and(follower.standby.deactivate(done).await);
+        }
+        outcome?;
+    }
+    Ok(())
+}
+
+async fn follow_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
+    for follower in group {
+        follower.follow_window(window).await?;
+    }
+    // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
+    let mut before = usize::MAX;
+    loop {
+        let rejected: Vec<Vec<Key>> = group.iter().map(|it| it.rejected_in(window)).collect();
+        let count = rejected.iter().map(Vec::len).sum();
+        if count >= std::mem::replace(&mut before, count) {
+            return Ok(());
+        }
+        for (follower, keys) in group.iter().zip(rejected) {
+            for some in keys.chunks(follower.batch_size()) {
+                follower.copy(some).await?;
+            }
+        }
+    }
+}
+
+impl<'a> Follower<'a> {
+    /// Gives the standby the properties and the tenants of its source.
+    pub async fn begin(
+        member: &'a Member<'a>,
+        mut standby: Standby<'a>,
+        scan: Scan,
+        done: &'a mut Synced,
+    ) -> Result<Self> {
+        let doing = format!("copy what was changed in `{}`", member.request.collection);
+        member
+            .session
+            .reporter
+            .event(&Event::Stage { doing: &doing });
+        let created = standby.new_tenants();
+        let deleted = standby.tenants_where(|it| it.treatment == Treatment::Delete);
+        standby.record_ends();
+        standby.record.about.tenants.extend(created.iter().cloned());
+        standby.record.about.deleted_tenants = deleted.iter().cloned().collect();
+        standby.record.save()?;
+        let new = standby.new_properties()?;
+        if !new.is_empty() {
+            standby.now.target = member.add_properties(&new).await?;
+        }
+        replace_tenants(member, &deleted, &created).await?;
+        for tenant in &deleted {
+            standby.tenants.remove(tenant);
+        }
+        for tenant in &created {
+            let pair = standby.tenants.entry(tenant.clone());
+            pair.and_modify(|it| it.standby = Some(TenantStatus::Hot));
+        }
+        done.deleted += scan.counts.in_deleted_tenants;
+        done.tenants_created += created.len() as u64;
+        done.tenants_deleted += deleted.len() as u64;
+        Ok(Follower {
+            copier: Copier::new(member, &standby.now, standby.comparison(&[])?)?,
+            rate: RateLimiter::new(&member.session.tuning),
+            rejected: Mutex::default(),
+            done: Mutex::new(done),
+            member,
+            standby,
+            scan,
+        })
+    }
+
+    fn batch_size(&self) -> usize {
+        let asked = self.member.session.tuning.batch_size;
+        asked.map_or(GROUP, |size| (size as usize).clamp(1, GROUP))
+    }
+
+    /// A reference can be written only while the tenant is active in the collection that it refers to.
+    async fn activate(
+        &self,
+        window: &Window,
+        has_references: bool,
+        done: &mut Activated,
+    ) -> Result<()> {
+        let (standby, changed) = (&self.standby, &self.scan.tenants);
+        let source = standby.tenants_in(window, |tenant, it| {
+            changed.contains(tenant) && it.wakes_source()
+        });
+        let inactive = standby.tenants_in(window, |tenant, it| {
+            (has_references || changed.contains(tenant)) && it.is_inactive_in_standby()
+        });
+        standby.activate(&source, &inactive, done).await
+    }
+
+    async fn follow_window(&self, window: &Window) -> Result<()> {
+        let (after, until) = (&window.after, &window.until);
+        let mut deleted = self.scan.deleted.between(after.clone(), until.clone());
+        while let Some(keys) = self.next_batch(&mut deleted).await? {
+            self.delete(&keys).await?;
+        }
+        let mut changed = self.scan.changed.between(after.clone(), until.clone());
+        while let Some(keys) = self.next_batch(&mut changed).await? {
+            self.copy(&keys).await?;
+        }
+        Ok(())
+    }
+
+    async fn next_batch(&self, keys: &mut VersionReader<'_>) -> Result<Option<Vec<Key>>> {
+        let mut batch = Vec::new();
+        while batch.len() < self.batch_size()
+            && let Some((key, _)) = keys.next().await?
+        {
+            batch.push(key);
+        }
+        Ok((!batch.is_empty()).then_some(batch))
+    }
+
+    fn rejected_in(&self, window: &Window) -> Vec<Key> {
+        let is_inside = |key: &&Key| window.tenants.binary_search(&key.tenant).is_ok();
+        self.rejected
+            .lock()
+            .keys()
+            .filter(is_inside)
+            .cloned()
+            .collect()
+    }
+
+    /// Deletes those of these objects that the source still lacks.
+    async fn delete(&self, keys: &[Key]) -> Result<()> {
+        self.member.session.stop.check()?;
+        let (standby, comparison) = (&self.standby, &self.copier.comparison);
+        standby.read_own(comparison, keys).await?;
+        let record = &standby.record;
+        record.intend(
+            keys.iter()
+                .map(|key| (key.clone(), Version::Uncertain))
+                .collect(),
+        )?;
+        let deleted = self.copier.delete(self.member, keys).await?;
+        self.done.lock().deleted += deleted.len() as u64;
+        record.source.set(&deleted, Version::Deleted)?;
+        let mut kept = keys.to_vec();
+        kept.retain(|key| deleted.binary_search(key).is_err());
+        record.confirm(
+            deleted
+                .into_iter()
+                .map(|key| (key, Version::Deleted))
+                .collect(),
+        )?;
+        // The source has them again, or the standby cannot delete them.
+        if !kept.is_empty() {
+            let there = self.copy(&kept).await?;
+            let stuck = kept.into_iter().filter(|key| !there.contains(key));
+            let reason = "it was deleted from the source, and the standby does not delete it";
+            self.rejected
+                .lock()
+                .extend(stuck.map(|key| (key, reason.to_owned())));
+        }
+        Ok(())
+    }
+
+    /// Writes those of these objects that differ. Returns those that the source has.
+    async fn copy(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
+        let (standby, comparison) = (&self.standby, &self.copier.comparison);
+        let stop = &self.member.session.stop;
+        stop.check()?;
+        let page = self.read_source(keys).await?;
+        let pause = self.rate.after(&page);
+        let ours = standby.contents(&comparison.source, &page)?;
+        let theirs = standby.read_own(comparison, keys).await?;
+        let differs = |key: &Key| match (ours.get(key), theirs.get(key)) {
+            (Some(ours), Some(theirs)) => !theirs.equals(ours),
+            (ours, _) => ours.is_some(),
+        };
+        let differing: BTreeSet<Key> = keys.iter().filter(|key| differs(key)).cloned().collect();
+        let mut rejects = page.unreadable.clone();
+        if !differing.is_empty() {
+            let intents = ours.iter().filter(|(key, _)| differing.contains(key));
+            let intents =
+                intents.map(|(key, it)| (key.clone(), Version::Updated(it.fingerprint())));
+            standby.record.intend(intents.collect())?;
+            rejects.extend(self.write(page, differing).await?);
+        }
+        let failed: BTreeMap<Key, String> =
+            rejects.into_iter().map(|it| (it.key, it.reason)).collect();
+        let complete = ours.iter().filter(|(key, _)| !failed.contains_key(key));
+        let version = |updated| Version::read_after(updated, standby.source_time);
+        standby
+            .record
+            .source
+            .add(complete.map(|(key, it)| (key.clone(), version(it.times.updated))))?;
+        let there: BTreeSet<Key> = ours.keys().chain(failed.keys()).cloned().collect();
+        {
+            let mut rejected = self.rejected.lock();
+            // One that neither end has any more is not missing.
+            let is_settled = |key: &&Key| there.contains(*key) || !theirs.contains_key(*key);
+            keys.iter()
+                .filter(is_settled)
+                .for_each(|key| drop(rejected.remove(key)));
+            rejected.extend(failed);
+        }
+        let wait = async {
+            tokio::time::sleep(pause).await;
+            Ok(there)
+        };
+        stop.cuts_short(wait).await
+    }
+
+    /// Reports the objects that make a request fail as unreadable.
+    async fn read_source(&self, keys: &[Key]) -> Result<Page> {
+        let comparison = &self.copier.comparison;
+        let unreadable = match comparison.source.objects.these(keys).await {
+            Ok(page) => return Ok(page),
+            Err(error) if error.reaction() == Reaction::Suspect => {
+                comparison.unreadable_among(keys).await?
+            }
+            Err(_) => Vec::new(),
+        };
+        let mut readable = keys.to_vec();
+        readable.retain(|key| unreadable.iter().all(|it| it.key != *key));
+        let mut page = comparison.read_source(&readable).await?;
+        page.unreadable.extend(unreadable);
+        Ok(page)
+    }
+
+    /// Writes these objects of the page, and records the versions that the standby gives them. Returns the rejected ones.
+    async fn write(&self, page: Page, keys: BTreeSet<Key>) -> Result<Vec<Reject>> {
+        let sorted = Vec::from_iter(keys.iter().cloned());
+        let selection = Arc::new(Selection {
+            objects: Some(keys),
+            ..Selection::default()
+        });
+        let copied = self.copier.write(self.member, selection.of(page)?).await?;
+        self.done.lock().copied += copied.written.len() as u64;
+        let stored = self.standby.read(&self.copier.comparison, &sorted).await?;
+        let version = |key: Key| {
+            let time = stored.get(&key).map(|it| it.times.updated);
+            (key, time.map_or(Version::Deleted, Version::Updated))
+        };
+        self.standby
+            .record
+            .confirm(sorted.into_iter().map(version).collect())?;
+        Ok([copied.refused, copied.unlinked].concat())
+    }
+
+    /// Gives the tenants their states, creates aliases, and records the result.
+    pub async fn finish(mut self) -> Result<()> {
+        let member = self.member;
+        member.source_guard.check().await?;
+        member.target.guard.check().await?;
+        self.follow_states().await?;
+        replicas::keep(member.session, &member.source, &member.target.folder)?;
+        replicas::keep(member.session, &member.target.client, &member.target.folder)?;
+        member.assurance().set(self.scan.assurance)?;
+        let mut left_out = self.follow_aliases().await?;
+        left_out.extend(lost_blobs(&self.standby.now.target)?);
+        let is_wanted = |it: TenantPair| {
+            it.source == Some(TenantStatus::Cold) && member.request.inactive == Inactive::Skip
+        };
+        let skipped = self
+            .standby
+            .tenants_where(|it| it.treatment == Treatment::Skip && is_wanted(it));
+        let unread = self
+            .standby
+            .tenants_where(|it| it.treatment == Treatment::Skip && !is_wanted(it));
+        if !unread.is_empty() {
+            let names: Vec<&str> = unread.iter().map(Tenant::as_str).collect();
+            let count = counted(names.len() as u64, "inactive or offloaded tenant");
+            left_out.push(format!(
+                "not synced: {count}, which cannot be read: {}",
+                some_of(&names)
+            ));
+        }
+        let rejected = std::mem::take(&mut *self.rejected.lock());
+        if rejected.is_empty() && left_out.is_empty() {
+            self.standby.record.about.synced = Some(self.standby.started);
+        }
+        self.standby.record.save()?;
+        let mut done = self.done.lock();
+        done.rejects = rejected
+            .into_iter()
+            .map(|(key, reason)| Reject { key, reason })
+            .collect();
+        (done.left_out, done.tenants_skipped) = (left_out, skipped.len() as u64);
+        Ok(())
+    }
+
+    /// A tenant is active in the standby if it is active in the source.
+    async fn follow_states(&self) -> Result<()> {
+        let is_active = |status: Option<TenantStatus>| status == Some(TenantStatus::Hot);
+        for status in [TenantStatus::Hot, TenantStatus::Cold] {
+            let wanted = is_active(Some(status));
+            let differing = self.standby.tenants_where(|it| {
+                it.treatment != Treatment::Ignore
+                    && it.standby.is_some()
+                    && is_active(it.source) == wanted
+                    && is_active(it.standby) != wanted
+            });
+            self.standby.set_status(&names(&differing), status).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates the aliases of a source with the same name. Returns what is missing, one sentence each.
+    async fn follow_aliases(&self) -> Result<Vec<String>> {
+        let (member, name) = (self.member, &self.member.request.collection);
+        if *name != member.request.name {
+            return Ok(Vec::new());
+        }
+        let policy = member.session.context().policy;
+        let list = || list_aliases(&member.source, name);
+        let (aliases, unlisted) = policy.run("list aliases", list).await?;
+        let version = version_numbers(&member.version).unwrap_or_default();
+        let make = || member.target.make_aliases(&aliases, version);
+        let mut missing = policy.run("create aliases", make).await?.sentences();
+        missing.extend(unlisted.map(|why| format!("the aliases were not copied: {why}")));
+        Ok(missing)
+    }
+}
+
+/// Deletes tenants of the standby, and creates others.
+async fn replace_tenants(
+    member: &Member<'_>,
+    deleted: &[Tenant],
+    created: &[Tenant],
+) -> Result<()> {
+    let (policy, target) = (member.session.context().policy, &member.target);
+    if !deleted.is_empty() {
+        // Without the source, every tenant would look deleted.
+        member.source_guard.check().await?;
+        let deleted = names(deleted);
+        let delete = || target.client.delete_tenants(&target.name, &deleted);
+        policy.run("delete tenants", delete).await?;
+    }
+    let active = |name| TenantState {
+        name,
+        status: TenantStatus::Hot,
+    };
+    let created: Vec<TenantState> = names(created).into_iter().map(active).collect();
+    for some in created.chunks(1_000) {
+        let create = || target.client.create_tenants(&target.name, some);
+        policy.run("create tenants", create).await?;
+    }
+    Ok(())
+}

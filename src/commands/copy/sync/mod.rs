@@ -1,0 +1,135 @@
+//! `--sync`: each run brings a standby, which the first run has created, to the state of its source.
+//!
+//! The first run is a copy that also makes the lasting record. Every run then scans all standbys, which changes no data,
+//! and applies what it has found. All progress is in the record, so a run that was interrupted is simply followed by a new
+//! one.
+
+mod activation;
+mod apply;
+pub(super) mod record;
+mod scan;
+mod standby;
+mod tenants;
+
+use crate::commands::copy::collection_plan::CollectionPlan;
+use crate::commands::copy::facts::{MemberFacts, Synced};
+use crate::commands::copy::member::Member;
+use crate::commands::copy::migration::Participant;
+use crate::commands::key_merge::{KeyMerge, KeyStream, Pair};
+use crate::commands::reconcile::InOrder;
+use crate::commands::session::Session;
+use crate::commands::versions::Version;
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Plan};
+use crate::job::{Bounds, Job};
+use apply::Follower;
+use record::{About, Appender, Record};
+use standby::Standby;
+
+/// How often a run starts again because tenants of a source were deleted or deactivated while they were read.
+const MAX_RESTARTS: u32 = 3;
+
+/// For a dry run: adds to the plan what a sync would change, and refuses what it would refuse.
+pub(super) async fn describe(
+    session: &Session,
+    planned: &CollectionPlan,
+    plan: &mut Plan,
+) -> Result<()> {
+    let mut standby = Standby::of_plan(session, planned).await?;
+    let scan = session.stop.cuts_short(standby.scan()).await?;
+    standby.describe(&scan, plan)?;
+    standby.check_deletions(&scan)
+}
+
+/// Refuses what the sync of the existing standbys would refuse.
+pub(super) async fn check_standbys(members: &[Member<'_>]) -> Result<()> {
+    for member in members.iter().filter(|member| member.is_standby) {
+        let mut standby = Standby::of_member(member).await?;
+        let scan = standby.scan().await?;
+        standby.check_deletions(&scan)?;
+    }
+    Ok(())
+}
+
+/// Makes the record of a target that the job has just filled. All its tenants must be active.
+pub(super) async fn record_standby(
+    member: &Member<'_>,
+    job: &Job,
+    facts: &MemberFacts,
+) -> Result<()> {
+    let doing = "record the versions in the standby";
+    member.session.reporter.event(&Event::Stage { doing });
+    member.target.guard.check().await?;
+    let record = Record::create(member, About::new(member, facts.created()?)?)?;
+    let copied = member.versions()?;
+    copied.set(&Vec::from_iter(member.rejected(facts)?), Version::Uncertain)?;
+    let (mut versions, mut count) = (copied.between(None, None), 0);
+    let mut of_source = Appender::to(&record.source);
+    while let Some((key, version)) = versions.next().await? {
+        of_source.push(key, version)?;
+        count += 1;
+    }
+    // A power failure may cost some versions. Otherwise an object without one was written by another program.
+    let has_lost_versions = count < job.tally_of(member.number).accepted;
+    let comparison = member.comparison(&member.definitions().await?, &member.copied(facts)?)?;
+    let (policy, all) = (&comparison.policy, vec![Bounds::ALL_KEYS]);
+    let size = comparison.source.keys.keys_at_once();
+    let listed = InOrder::in_pages_of(size, policy, &comparison.target.keys, all);
+    let mut keys = KeyMerge::new(copied.between(None, None), listed);
+    let mut of_standby = Appender::to(&record.standby);
+    while let Some((key, pair)) = keys.next().await? {
+        match pair {
+            Pair::Both(_, times) => of_standby.push(key, Version::Updated(times.updated))?,
+            Pair::Second(times) if has_lost_versions => {
+                of_standby.push(key, Version::Updated(times.updated))?;
+            }
+            Pair::First(_) | Pair::Second(_) => {}
+        }
+    }
+    of_source.finish()?;
+    of_standby.finish()?;
+    record.save()
+}
+
+/// Brings every standby of the group to the state of its source. None is changed unless all pass their checks.
+pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
+    let members: Vec<&Member<'_>> = group.iter().map(|(member, _)| *member).collect();
+    let mut results = vec![Synced::default(); members.len()];
+    let mut restarts = 0;
+    while let Err(error) = Box::pin(sync_once(&members, &mut results)).await {
+        if error.kind() != Kind::SourceRefused || restarts == MAX_RESTARTS {
+            return Err(with_kept(error));
+        }
+        restarts += 1;
+    }
+    for ((_, facts), done) in group.iter_mut().zip(results) {
+        facts.synced = Some(done);
+    }
+    Ok(())
+}
+
+async fn sync_once(members: &[&Member<'_>], results: &mut [Synced]) -> Result<()> {
+    let mut scanned = Vec::new();
+    for member in members {
+        let mut standby = Standby::of_member(member).await?;
+        let scan = standby.scan().await?;
+        standby.check_deletions(&scan)?;
+        scanned.push((*member, standby, scan));
+    }
+    let mut followers = Vec::new();
+    for ((member, standby, scan), done) in scanned.into_iter().zip(results) {
+        followers.push(Follower::begin(member, standby, scan, done).await?);
+    }
+    apply::follow_objects(&followers).await?;
+    for follower in followers {
+        follower.finish().await?;
+    }
+    Ok(())
+}
+
+fn with_kept(error: Error) -> Error {
+    match error.kept() {
+        Some(_) => error,
+        None => error.with_kept("the standby keeps what was copied, and the next sync continues"),
+    }
+}

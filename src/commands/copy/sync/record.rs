@@ -1,0 +1,353 @@
+//! The lasting record of a standby: where it comes from, and the versions of both ends.
+//!
+//! Before objects are written or deleted, the record durably says so. After a crash at any moment, every version that a
+//! sync has left in the standby is therefore known: by its update time, or by the contents that were about to be written.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::copy::facts::Created;
+use crate::commands::copy::member::Member;
+use crate::commands::copy::{CopyOptions, request};
+use crate::commands::key_merge::KeyStream;
+use crate::commands::session::Session;
+use crate::commands::source::Inactive;
+use crate::commands::versions::{Version, Versions};
+use crate::error::{Error, IoContext, Kind, Result};
+use crate::event::Event;
+use crate::job::Identity;
+use crate::journal::{Claim, StandbyFolder};
+use crate::model::{Definition, Key, ObjectId, Tenant};
+use crate::weaviate::Client;
+
+const VERSION: u32 = 1;
+const SOURCE: &str = "source-versions";
+const STANDBY: &str = "standby-versions";
+const INTENTS: &str = "intents";
+const COMPACTED: &str = "compacted";
+/// The number of versions that are added to a file at once.
+const AT_ONCE: usize = 2_000;
+
+/// How to get a standby again.
+pub(super) const START_OVER: &str =
+    "for a new standby, delete the collection or name another target";
+
+/// What the record says besides versions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct About {
+    version: u32,
+    pub source_address: String,
+    pub standby_address: String,
+    /// What decides the contents of the standby.
+    settings: Identity,
+    /// The source to which its versions belong.
+    pub source_definition: Definition,
+    pub source_shards: Vec<String>,
+    /// Empty if they do not identify the standby; its versions always do.
+    pub standby_shards: Vec<String>,
+    /// Properties of the source that the user has removed from the definition.
+    pub removed: BTreeSet<String>,
+    /// The tenants that a sync has created, or was about to.
+    pub tenants: BTreeSet<Tenant>,
+    /// Those that the last sync has deleted, or was about to.
+    pub deleted_tenants: BTreeSet<Tenant>,
+    /// When the last complete sync started, in Unix seconds.
+    pub synced: Option<i64>,
+}
+
+impl About {
+    /// Describes a target that the job has created.
+    pub fn new(member: &Member<'_>, created: &Created) -> Result<Self> {
+        Ok(About {
+            version: VERSION,
+            source_address: member.source.address().to_owned(),
+            standby_address: member.target.client.address().to_owned(),
+            settings: settings(&member.request)?,
+            source_definition: member.source_definition.clone(),
+            source_shards: member.seen.incarnation.shards.clone(),
+            standby_shards: member.target.guard.marks().shards,
+            removed: created.removed.clone(),
+            tenants: created
+                .tenants
+                .iter()
+                .map(|it| Tenant::named(&it.name))
+                .collect(),
+            deleted_tenants: BTreeSet::new(),
+            synced: None,
+        })
+    }
+
+    /// `None` if the folder has no record.
+    fn read(folder: &StandbyFolder) -> Result<Option<Self>> {
+        let Some(text) = folder.read()? else {
+            return Ok(None);
+        };
+        let unreadable = |why: String| {
+            let path = folder.file("");
+            let message = format!("cannot read the record in `{}`: {why}", path.display());
+            refused(message, "delete that folder and the standby to start over")
+        };
+        let about: About =
+            serde_json::from_slice(&text).map_err(|why| unreadable(why.to_string()))?;
+        if about.version != VERSION {
+            return Err(unreadable(format!("it has version {}", about.version)));
+        }
+        Ok(Some(about))
+    }
+
+    /// False if the versions of this tenant no longer count.
+    pub fn has(&self, tenant: &Tenant) -> bool {
+        *tenant == Tenant::NONE || self.tenants.contains(tenant)
+    }
+}
+
+/// The settings that every sync of a standby must have. Each may read other tenants.
+fn settings(request: &CopyOptions) -> Result<Identity> {
+    request::identity(&[CopyOptions {
+        tenants: Vec::new(),
+        inactive: Inactive::Refuse,
+        ..request.clone()
+    }])
+}
+
+fn refused(message: String, hint: &str) -> Error {
+    Error::new(Kind::Mismatch, message)
+        .with_kept("nothing was changed")
+        .with_hint(hint)
+}
+
+/// The records of the standbys with the name of this target, at any server.
+fn all_named(session: &Session, request: &CopyOptions) -> Result<Vec<(StandbyFolder, About)>> {
+    let mut all = Vec::new();
+    for folder in session.state.standbys(&request.name)? {
+        all.extend(About::read(&folder)?.map(|about| (folder, about)));
+    }
+    Ok(all)
+}
+
+/// Refuses an existing target that this sync has not created.
+pub(in crate::commands::copy) fn check(
+    session: &Session,
+    request: &CopyOptions,
+    ends: [&Client; 2],
+) -> Result<()> {
+    find(session, request, ends).map(drop)
+}
+
+/// The record of an existing target. Refuses if there is none, or if it belongs to another request.
+fn find(
+    session: &Session,
+    request: &CopyOptions,
+    [source, standby]: [&Client; 2],
+) -> Result<(StandbyFolder, About)> {
+    let (name, address) = (&request.name, standby.address());
+    let mut all = all_named(session, request)?;
+    let position = all
+        .iter()
+        .position(|(_, about)| about.standby_address == address);
+    let Some(position) = position.or((session.is_moved && all.len() == 1).then_some(0)) else {
+        let state = session.state.path().display();
+        let message =
+            format!("`{name}` exists at {address}, and `{state}` has no record of it as a standby");
+        let hint = match &all[..] {
+            [(_, other)] => format!(
+                "pass --moved if it is the standby that was at {}",
+                other.standby_address
+            ),
+            _ => "pass the --state-dir of the earlier syncs".to_owned(),
+        };
+        return Err(refused(message, &format!("{hint}; {START_OVER}")));
+    };
+    let (folder, about) = all.swap_remove(position);
+    let differences = about.settings.differences(&settings(request)?);
+    if !differences.is_empty() {
+        session.reporter.event(&Event::Differences(&differences));
+        let names: Vec<String> = differences
+            .iter()
+            .map(|(name, ..)| format!("`{name}`"))
+            .collect();
+        let message = format!(
+            "standby `{name}` was created with different settings: {}",
+            names.join(", ")
+        );
+        return Err(refused(
+            message,
+            &format!("use the settings of the first sync; {START_OVER}"),
+        ));
+    }
+    if about.source_address != source.address() && !session.is_moved {
+        let (then, now) = (&about.source_address, source.address());
+        let message = format!("standby `{name}` follows {then}, and this run reads from {now}");
+        return Err(refused(
+            message,
+            "pass --moved if the source has a new address",
+        ));
+    }
+    Ok((folder, about))
+}
+
+/// An open record. No other run can open it.
+pub(super) struct Record {
+    pub about: About,
+    /// The update times in the source of the objects that the standby has.
+    pub source: Versions,
+    /// Their update times in the standby.
+    pub standby: Versions,
+    /// For an object that is being written: the fingerprint of its contents in the place of a time. For one that is being
+    /// deleted: [`Version::Uncertain`].
+    intents: Versions,
+    folder: StandbyFolder,
+    _claim: Claim,
+}
+
+/// What a sync may have left of one object in the standby.
+pub(super) struct Expected {
+    pub version: Option<Version>,
+    pub intent: Option<Version>,
+}
+
+impl Record {
+    /// An empty record in the place of that of an earlier standby. It counts once it is saved.
+    pub fn create(member: &Member<'_>, about: About) -> Result<Self> {
+        let (session, request) = (member.session, &member.request);
+        for (folder, earlier) in all_named(session, request)? {
+            if earlier.standby_address == about.standby_address {
+                let _claim = folder.claim(&session.state)?;
+                folder.remove()?;
+            }
+        }
+        let folder = session
+            .state
+            .new_standby(&request.name, member.target.folder.id());
+        let claim = folder.claim(&session.state)?;
+        folder.create()?;
+        Record::of(folder, claim, about)
+    }
+
+    /// Opens the record that [`find`] finds.
+    pub fn open(session: &Session, request: &CopyOptions, ends: [&Client; 2]) -> Result<Self> {
+        let claim = find(session, request, ends)?.0.claim(&session.state)?;
+        // Another run may have changed it before the claim.
+        let (folder, about) = find(session, request, ends)?;
+        Record::of(folder, claim, about)
+    }
+
+    fn of(folder: StandbyFolder, claim: Claim, about: About) -> Result<Self> {
+        Ok(Record {
+            about,
+            source: Versions::open(&folder.file(SOURCE))?,
+            standby: Versions::open(&folder.file(STANDBY))?,
+            intents: Versions::open(&folder.file(INTENTS))?,
+            folder,
+            _claim: claim,
+        })
+    }
+
+    /// Makes the whole record durable.
+    pub fn save(&self) -> Result<()> {
+        self.make_durable()?;
+        let text = serde_json::to_vec(&self.about).map_err(|cause| {
+            Error::new(Kind::Failed, "cannot record the standby").with_cause(cause)
+        })?;
+        self.folder.save(&text)
+    }
+
+    fn make_durable(&self) -> Result<()> {
+        let all = [&self.source, &self.standby, &self.intents];
+        all.into_iter().try_for_each(Versions::make_durable)
+    }
+
+    /// Rewrites the files with only the versions that count, so that their size and the memory for them stay bounded.
+    pub async fn compact(&mut self) -> Result<()> {
+        for (name, versions) in [
+            (SOURCE, &mut self.source),
+            (STANDBY, &mut self.standby),
+            (INTENTS, &mut self.intents),
+        ] {
+            let compacted = Versions::open(&self.folder.file(COMPACTED))?;
+            compacted.clear()?;
+            let (mut old, mut new) = (versions.between(None, None), Appender::to(&compacted));
+            while let Some((key, version)) = old.next().await? {
+                if self.about.has(&key.tenant) {
+                    new.push(key, version)?;
+                }
+            }
+            new.finish()?;
+            compacted.make_durable()?;
+            self.folder.rename(COMPACTED, name)?;
+            *versions = Versions::open(&self.folder.file(name))?;
+        }
+        Ok(())
+    }
+
+    /// What is recorded about these objects, which must be sorted.
+    pub fn expected(&self, keys: &[Key]) -> Result<Vec<Expected>> {
+        let before = keys.first().and_then(|key| {
+            let id = ObjectId::from_u128(key.id.to_u128().checked_sub(1)?);
+            Some(Key::of(id).in_tenant(&key.tenant))
+        });
+        let mut versions = self.standby.between(before.clone(), keys.last().cloned());
+        let mut intents = self.intents.between(before, keys.last().cloned());
+        let expected = |key: &Key| {
+            Ok(Expected {
+                version: versions.of(key)?,
+                intent: intents.of(key)?,
+            })
+        };
+        keys.iter().map(expected).collect()
+    }
+
+    /// Durably records what is about to happen to these objects.
+    pub fn intend(&self, intents: Vec<(Key, Version)>) -> Result<()> {
+        let unknown = intents
+            .iter()
+            .map(|(key, _)| (key.clone(), Version::Uncertain));
+        self.source.add(unknown)?;
+        self.intents.add(intents)?;
+        self.make_durable()
+    }
+
+    /// Records the versions that these objects now have in the standby, and forgets their intents.
+    pub fn confirm(&self, versions: Vec<(Key, Version)>) -> Result<()> {
+        let keys: Vec<Key> = versions.iter().map(|(key, _)| key.clone()).collect();
+        self.standby.add(versions)?;
+        self.standby.make_durable()?;
+        self.intents.set(&keys, Version::Deleted)
+    }
+
+    /// An empty file for a set of keys. It has no name, so it is gone with the process.
+    pub fn scratch(&self) -> Result<Versions> {
+        let path = self.folder.file("scratch");
+        let keys = Versions::open(&path)?;
+        std::fs::remove_file(&path).doing(|| format!("cannot delete `{}`", path.display()))?;
+        keys.clear()?;
+        Ok(keys)
+    }
+}
+
+/// Adds versions one by one, in long runs.
+pub(super) struct Appender<'a> {
+    versions: &'a Versions,
+    waiting: Vec<(Key, Version)>,
+}
+
+impl<'a> Appender<'a> {
+    pub fn to(versions: &'a Versions) -> Self {
+        let waiting = Vec::new();
+        Appender { versions, waiting }
+    }
+
+    pub fn push(&mut self, key: Key, version: Version) -> Result<()> {
+        self.waiting.push((key, version));
+        if self.waiting.len() == AT_ONCE {
+            self.versions.add(self.waiting.drain(..))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the last ones.
+    pub fn finish(self) -> Result<()> {
+        self.versions.add(self.waiting)
+    }
+}

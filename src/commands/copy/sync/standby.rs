@@ -1,0 +1,318 @@
+//! A standby with its source and its record, and the checks that it is still a standby.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::commands::copy::CopyOptions;
+use crate::commands::copy::changes::{Comparison, Contents, End};
+use crate::commands::copy::collection_plan::CollectionPlan;
+use crate::commands::copy::expiry;
+use crate::commands::copy::member::{Definitions, Member};
+use crate::commands::copy::sync::record::{Record, START_OVER};
+use crate::commands::copy::sync::tenants::{self, TenantPair};
+use crate::commands::lookup;
+use crate::commands::session::Session;
+use crate::commands::target::{Additions, ContentHasher};
+use crate::commands::versions::Version;
+use crate::error::{Error, Kind, Result};
+use crate::journal::JobFolder;
+use crate::model::{CollectionName, Definition, Key, Renames, Tenant, stored_name};
+use crate::pipe::{Page, Selection};
+use crate::weaviate::{Client, TenantStatus, definition_holds, with_properties};
+
+/// Both ends of a sync, as they were at the start of its scan.
+pub(super) struct Standby<'a> {
+    pub session: &'a Session,
+    pub request: &'a CopyOptions,
+    pub source: &'a Arc<Client>,
+    pub target: &'a Arc<Client>,
+    renames: &'a Renames,
+    /// The job; `None` in a dry run, which changes neither the record nor the states of tenants.
+    pub folder: Option<&'a JobFolder>,
+    pub record: Record,
+    pub now: Definitions,
+    selection: Selection,
+    /// Only [`Tenant::NONE`] in a collection without tenants.
+    pub tenants: BTreeMap<Tenant, TenantPair>,
+    /// Before the scan, by the source's clock, in Unix milliseconds.
+    pub source_time: i64,
+    /// The same moment by our clock, in Unix seconds.
+    pub started: i64,
+    /// True if the source was deleted and re-created since the last sync.
+    pub is_source_new: bool,
+    /// The names of the shards of source and standby.
+    shards: [Vec<String>; 2],
+}
+
+impl<'a> Standby<'a> {
+    pub async fn of_member(member: &'a Member<'a>) -> Result<Self> {
+        let (ends, folder) = (
+            [&member.source, &member.target.client],
+            &*member.target.folder,
+        );
+        let standby = Standby::open(
+            member.session,
+            &member.request,
+            ends,
+            &member.renames,
+            Some(folder),
+        )
+        .await?;
+        // The objects that have identified it so far may be deleted now.
+        member.target.guard.change(|marks| {
+            marks.witnesses.clear();
+            marks.shards.clone_from(&standby.shards[1]);
+        })?;
+        Ok(standby)
+    }
+
+    /// For a dry run.
+    pub async fn of_plan(session: &'a Session, planned: &'a CollectionPlan) -> Result<Self> {
+        let ends = [&planned.ends.source, &planned.ends.target];
+        Standby::open(session, &planned.request, ends, &planned.renames, None).await
+    }
+
+    async fn open(
+        session: &'a Session,
+        request: &'a CopyOptions,
+        [source, target]: [&'a Arc<Client>; 2],
+        renames: &'a Renames,
+        folder: Option<&'a JobFolder>,
+    ) -> Result<Self> {
+        let record = Record::open(session, request, [source, target])?;
+        let (policy, started) = (session.context().policy, Timestamp::now());
+        let source_time = policy.run("read the server's time", || source.server_time());
+        let source_time = source_time.await?.unwrap_or(started.as_millisecond());
+        let one = LiveEnd::look(session, source, &request.collection).await?;
+        let two = LiveEnd::look(session, target, &request.name).await?;
+        let selection = request.subset.selection(&one.definition)?;
+        Ok(Standby {
+            selection: expiry::alive(selection, &one.definition, source_time)?,
+            tenants: tenants::pair(request, [one.tenants, two.tenants], folder.is_some()),
+            is_source_new: are_different(&record.about.source_shards, &one.shards),
+            shards: [one.shards, two.shards],
+            now: Definitions {
+                source: one.definition,
+                target: two.definition,
+            },
+            started: started.as_second(),
+            session,
+            request,
+            source,
+            target,
+            renames,
+            folder,
+            record,
+            source_time,
+        })
+    }
+
+    /// Refuses a standby that was replaced or has tenants of others, and a source that it cannot follow.
+    pub fn check_ends(&self) -> Result<()> {
+        let about = &self.record.about;
+        if are_different(&about.standby_shards, &self.shards[1]) {
+            return Err(self.promoted("it was deleted and re-created"));
+        }
+        let mut existing = self.tenants.iter().filter(|(_, it)| it.standby.is_some());
+        if let Some((tenant, _)) = existing.find(|(tenant, _)| !about.has(tenant)) {
+            return Err(self.promoted(&format!("it has the new tenant `{tenant}`")));
+        }
+        let (source, name) = (&self.request.collection, &self.request.name);
+        if let Some(what) = self.incompatible_change()? {
+            let message = format!("standby `{name}` cannot follow `{source}`: {what}");
+            return Err(Error::new(Kind::Incompatible, message)
+                .with_kept("nothing was changed")
+                .with_hint(START_OVER));
+        }
+        let before = about.source_definition.properties()?.into_iter();
+        let comparable = with_properties(&self.now.source, &before.map(|it| it.name).collect())?;
+        if let Some(first) = definition_holds(&about.source_definition, &comparable)?.first() {
+            self.session.warn(&format!(
+                "a setting of `{source}` has changed, and `{name}` does not follow it: {first}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// A change of the source's definition after which its objects do not fit the standby.
+    fn incompatible_change(&self) -> Result<Option<String>> {
+        let (before, now) = (&self.record.about.source_definition, &self.now.source);
+        if before.has_tenants()? != now.has_tenants()? {
+            return Ok(Some("only one of them has tenants".to_owned()));
+        }
+        let known = before.properties()?;
+        for property in now.properties()? {
+            let (name, kind) = (&property.name, property.type_name());
+            let earlier = known
+                .iter()
+                .find(|it| stored_name(&it.name) == stored_name(name));
+            if earlier.is_some_and(|it| it.type_name() != kind) {
+                return Ok(Some(format!("property `{name}` now has the type {kind}")));
+            }
+        }
+        let known = [before.vectors()?.named, self.now.target.vectors()?.named];
+        let is_new = |name: &String| !known.iter().flatten().any(|it| it == name);
+        let new = now.vectors()?.named.into_iter().find(is_new);
+        let new = new.filter(|_| !self.request.skip_vectors);
+        Ok(new.map(|name| format!("it lacks the new vector `{name}`")))
+    }
+
+    /// Forgets the versions of deleted tenants, and those of the source if they no longer show its changes.
+    pub async fn tidy_record(&mut self) -> Result<()> {
+        let about = &mut self.record.about;
+        for tenant in &about.deleted_tenants {
+            if self
+                .tenants
+                .get(tenant)
+                .is_none_or(|it| it.standby.is_none())
+            {
+                about.tenants.remove(tenant);
+            }
+        }
+        if self.folder.is_none() {
+            return Ok(());
+        }
+        if self.has_outdated_versions()? {
+            self.record.source.clear()?;
+        }
+        self.record.compact().await
+    }
+
+    /// True if objects of the source may differ from the standby although they have the recorded update times.
+    pub fn has_outdated_versions(&self) -> Result<bool> {
+        let before = &self.record.about.source_definition;
+        Ok(self.is_source_new || self.now.has_other_vectors_than(before)?)
+    }
+
+    /// From now on the record belongs to these two ends.
+    pub fn record_ends(&mut self) {
+        let about = &mut self.record.about;
+        about.source_address = self.source.address().to_owned();
+        about.standby_address = self.target.address().to_owned();
+        about.source_definition = self.now.source.clone();
+        about.source_shards.clone_from(&self.shards[0]);
+    }
+
+    pub fn new_properties(&self) -> Result<Additions> {
+        let removed = &self.record.about.removed;
+        self.now.new_properties(self.request, self.renames, removed)
+    }
+
+    /// Lists these tenants at either end, and reads objects of any tenant by their ids.
+    pub fn comparison(&self, tenants: &[Tenant]) -> Result<Comparison> {
+        let (source, target) = (
+            (self.source, &self.now.source),
+            (self.target, &self.now.target),
+        );
+        let tenants = (tenants, self.renames.clone());
+        let comparison = Comparison::new(self.session, self.request, source, target, tenants)?;
+        Ok(comparison.only(&self.selection))
+    }
+
+    /// The contents of objects that were read at one end. Their references are kept apart, because they are written last.
+    pub fn contents(&self, end: &End, page: &Page) -> Result<Contents> {
+        let names = self.now.source.reference_names()?;
+        let hasher = if self.request.skip_references {
+            ContentHasher::without(end.shape.clone(), names)
+        } else {
+            ContentHasher {
+                references: names,
+                ..ContentHasher::without(end.shape.clone(), BTreeSet::new())
+            }
+        };
+        hasher.of(&*page.objects)
+    }
+
+    /// The contents of these objects in the standby. The keys must be sorted, and their tenants active or missing.
+    pub async fn read(&self, comparison: &Comparison, keys: &[Key]) -> Result<Contents> {
+        let exists = |key: &&Key| {
+            self.tenants
+                .get(&key.tenant)
+                .is_some_and(|it| it.standby.is_some())
+        };
+        let keys: Vec<Key> = keys.iter().filter(exists).cloned().collect();
+        let read = || comparison.target.objects.these(&keys);
+        let page = comparison.policy.run("read the standby", read).await?;
+        self.contents(&comparison.target, &page)
+    }
+
+    /// Like [`Standby::read`], and refuses an object that is not as a sync has left it.
+    pub async fn read_own(&self, comparison: &Comparison, keys: &[Key]) -> Result<Contents> {
+        let found = self.read(comparison, keys).await?;
+        let (expires, mut late) = (self.now.target.has_ttl()?, Vec::new());
+        for (key, expected) in keys.iter().zip(self.record.expected(keys)?) {
+            let content = found.get(key);
+            let version = content.map(|it| Version::Updated(it.times.updated));
+            if version == expected.version {
+                continue;
+            }
+            let is_own = match content {
+                Some(content) => expected.intent == Some(Version::Updated(content.fingerprint())),
+                None => expected.intent == Some(Version::Uncertain) || expires,
+            };
+            if !is_own {
+                let what = match (version, expected.version) {
+                    (None, _) => "deleted",
+                    (_, None) => "added",
+                    _ => "changed",
+                };
+                return Err(self.promoted(&format!("object {key} was {what}")));
+            }
+            late.push((key.clone(), version.unwrap_or(Version::Deleted)));
+        }
+        if self.folder.is_some() && !late.is_empty() {
+            self.record.confirm(late)?;
+        }
+        Ok(found)
+    }
+
+    fn promoted(&self, why: &str) -> Error {
+        let (name, address) = (&self.request.name, self.target.address());
+        Error::new(Kind::Mismatch, format!("`{name}` at {address} is no longer a standby, because another program has written to it: {why}"))
+            .with_kept("the sync has left that change as it is")
+            .with_hint(format!("if applications use it now, stop the syncs; {START_OVER}"))
+    }
+}
+
+/// True if the names of shards show that a collection was re-created.
+fn are_different(then: &[String], now: &[String]) -> bool {
+    !then.is_empty() && !now.is_empty() && then != now
+}
+
+/// One of the two collections.
+struct LiveEnd {
+    definition: Definition,
+    shards: Vec<String>,
+    tenants: BTreeMap<Tenant, TenantStatus>,
+}
+
+impl LiveEnd {
+    async fn look(session: &Session, client: &Client, name: &CollectionName) -> Result<Self> {
+        let definition = lookup::find(session, client, name).await?.definition;
+        let shards = lookup::incarnation(session, client, name, &definition)
+            .await?
+            .shards;
+        let mut tenants = BTreeMap::from([(Tenant::NONE, TenantStatus::Hot)]);
+        if definition.has_tenants()? {
+            let policy = session.context().policy;
+            let all = policy.run("list tenants", || client.tenants(name)).await?;
+            tenants = all
+                .iter()
+                .map(|it| (Tenant::named(&it.name), it.status))
+                .collect();
+        }
+        let active = tenants
+            .iter()
+            .find(|(_, status)| **status == TenantStatus::Hot);
+        if let Some((tenant, _)) = active {
+            lookup::confirm_grpc(session, client, name, tenant).await?;
+        }
+        Ok(LiveEnd {
+            definition,
+            shards,
+            tenants,
+        })
+    }
+}

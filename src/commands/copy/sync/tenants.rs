@@ -1,0 +1,81 @@
+//! Decides what a sync does with each tenant of a source and its standby.
+
+use std::collections::BTreeMap;
+
+use crate::commands::copy::CopyOptions;
+use crate::commands::source::Inactive;
+use crate::model::Tenant;
+use crate::weaviate::TenantStatus;
+
+/// What a sync does with a tenant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Treatment {
+    /// The standby gets the objects of the source.
+    Follow,
+    /// The source no longer has it.
+    Delete,
+    /// It is inactive, and its objects stay as they are.
+    Skip,
+    /// It is not selected.
+    Ignore,
+}
+
+/// A tenant that at least one end has.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TenantPair {
+    pub source: Option<TenantStatus>,
+    pub standby: Option<TenantStatus>,
+    pub treatment: Treatment,
+}
+
+impl TenantPair {
+    /// True if it is activated in the source to read it.
+    pub fn wakes_source(self) -> bool {
+        self.treatment == Treatment::Follow && self.source != Some(TenantStatus::Hot)
+    }
+
+    pub fn is_inactive_in_standby(self) -> bool {
+        self.standby
+            .is_some_and(|status| status != TenantStatus::Hot)
+    }
+
+    /// True if its objects in the standby are checked.
+    pub fn lists_standby(self) -> bool {
+        match self.treatment {
+            Treatment::Follow | Treatment::Delete => self.standby.is_some(),
+            Treatment::Skip => self.standby == Some(TenantStatus::Hot),
+            Treatment::Ignore => false,
+        }
+    }
+}
+
+/// Pairs the tenants of both ends. Unless it `may_activate`, a run skips those that would need that.
+pub(super) fn pair(
+    request: &CopyOptions,
+    [source, standby]: [BTreeMap<Tenant, TenantStatus>; 2],
+    may_activate: bool,
+) -> BTreeMap<Tenant, TenantPair> {
+    let wakes = may_activate && request.inactive == Inactive::Activate;
+    let pair = |tenant: &Tenant| {
+        let (source, standby) = (source.get(tenant).copied(), standby.get(tenant).copied());
+        let treatment = match source {
+            _ if !request.selects_tenant(tenant.as_str()) => Treatment::Ignore,
+            _ if !may_activate && standby.is_some_and(|it| it != TenantStatus::Hot) => {
+                Treatment::Skip
+            }
+            None => Treatment::Delete,
+            Some(TenantStatus::Hot) => Treatment::Follow,
+            Some(TenantStatus::Cold) if wakes => Treatment::Follow,
+            Some(_) => Treatment::Skip,
+        };
+        (
+            tenant.clone(),
+            TenantPair {
+                source,
+                standby,
+                treatment,
+            },
+        )
+    };
+    source.keys().chain(standby.keys()).map(pair).collect()
+}

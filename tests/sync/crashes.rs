@@ -1,0 +1,103 @@
+//! Kills a sync before and after each of its requests to the standby. The next one must end with an equal standby.
+#![allow(
+    clippy::print_stdout,
+    reason = "the number of crash points is the result"
+)]
+
+use std::path::Path;
+
+use elysiactl::sandbox::Activity;
+use serde_json::json;
+use support::program::Moment;
+
+use crate::sites::{Sites, add_property, delete, update};
+
+const FLAGS: &str = "--activate-tenants --max-deletes 100% --batch-size 4 --workers 1";
+/// Without `ELYSIACTL_TEST_WHOLE`, one of this many crash points is tried.
+const EVERY: u64 = 7;
+
+fn copy_folder(from: &Path, to: &Path) {
+    let _ = std::fs::remove_dir_all(to);
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).into_iter().flatten().flatten() {
+        let target = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy_folder(&entry.path(), &target);
+        } else {
+            std::fs::copy(entry.path(), target).unwrap();
+        }
+    }
+}
+
+fn kill_at_every_request(sites: &Sites, what: &str) {
+    let (source, standby) = (sites.source.store(), sites.standby.store());
+    let (state, saved) = (
+        sites.standby.state_dir(),
+        sites.standby.path().join("saved"),
+    );
+    let servers = [source.snapshot(), standby.snapshot()];
+    copy_folder(&state, &saved);
+    let before = sites.standby.sandbox.requests().len();
+    sites.sync(FLAGS).with(0);
+    let requests = (sites.standby.sandbox.requests().len() - before) as u64;
+    let points = (1..=requests).flat_map(|it| [(it, Moment::Before), (it, Moment::After)]);
+    let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
+    let points: Vec<_> = points
+        .step_by(if is_whole { 1 } else { EVERY as usize })
+        .collect();
+    for &(number, moment) in &points {
+        source.restore(&servers[0]);
+        standby.restore(&servers[1]);
+        copy_folder(&saved, &state);
+        let states = source.tenants("Article");
+        sites
+            .standby
+            .run_killed(&sites.words("Article", FLAGS), number, ("", "/"), moment);
+        sites.source.wait_until_idle();
+        // What the killed run has written is outdated now.
+        for object in source.dump("Article").iter().skip(1).step_by(2) {
+            update(source, object, &json!({"title": "later"}), 7);
+        }
+        let moment = format!("{what}, {moment:?} request {number}");
+        let ended = sites.sync(FLAGS);
+        assert_eq!(ended.code, Some(0), "{moment}: {ended:#?}");
+        sites.assert_equal("Article", &moment);
+        assert_eq!(source.tenants("Article"), states, "{moment}");
+        assert_eq!(sites.standby.unfinished(), None, "{moment}");
+    }
+    println!("{what}: {} of {} crash points", points.len(), requests * 2);
+    assert!(requests > 20, "{requests}");
+}
+
+#[test]
+fn the_first_sync_survives_a_kill() {
+    kill_at_every_request(&Sites::with(12, &[]), "first sync");
+}
+
+#[test]
+fn the_first_sync_of_tenants_survives_a_kill() {
+    let sites = Sites::with(9, &["a", "b", "c"]);
+    sites
+        .source
+        .store()
+        .set_activity("Article", "c", Activity::Cold);
+    kill_at_every_request(&sites, "first sync of tenants");
+}
+
+#[test]
+fn a_later_sync_survives_a_kill() {
+    let sites = Sites::synced(12, &["a", "b", "c"]);
+    let source = sites.source.store();
+    source.set_activity("Article", "b", Activity::Cold);
+    sites.sync(FLAGS).with(0);
+    add_property(&sites.source, "rank");
+    source.remove_tenant("Article", "c");
+    source.add_tenant("Article", "d", Activity::Hot);
+    let objects = source.dump("Article");
+    delete(source, &objects[1]);
+    delete(source, &objects[6]);
+    update(source, &objects[2], &json!({"rank": 1}), 1);
+    update(source, &objects[5], &json!({"rank": 2}), 1);
+    source.fill("Article", 3, 4, 2);
+    kill_at_every_request(&sites, "later sync");
+}

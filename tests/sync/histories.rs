@@ -1,0 +1,111 @@
+//! Seeded histories of a source, with syncs that are killed at random. Every sync that ends leaves an equal standby.
+
+use elysiactl::sandbox::Activity;
+use serde_json::json;
+use support::program::Moment;
+
+use crate::sites::{Sites, add_property, create, delete, drop_collection, update};
+
+const FLAGS: &str = "--activate-tenants --max-deletes 100% --batch-size 7";
+const TENANTS: [&str; 4] = ["a", "b", "c", "d"];
+
+struct History {
+    sites: Sites,
+    random: fastrand::Rng,
+    tenants: &'static [&'static str],
+    /// The number of changes so far, which makes each one differ from all others.
+    changes: u64,
+}
+
+impl History {
+    fn change_source(&mut self) {
+        self.changes += 1;
+        let (world, number) = (&self.sites.source, self.changes);
+        let (store, random) = (world.store(), &mut self.random);
+        let mut objects = store.dump("Article");
+        objects.retain(|_| random.u8(..4) == 0);
+        let tenant = TENANTS[random.usize(..TENANTS.len())];
+        let exists = store.tenants("Article").contains_key(tenant);
+        match random.u8(..12) {
+            0..=1 => store.fill("Article", random.usize(1..9), 4, 100 + number),
+            2..=4 => {
+                // The clock may go back. No time is used twice.
+                let later = (1 << (number % 30)) * if random.bool() { 1 } else { -1 };
+                let properties = json!({"title": format!("change {number}")});
+                objects
+                    .iter()
+                    .for_each(|it| update(store, it, &properties, later));
+            }
+            5 => objects.iter().for_each(|it| delete(store, it)),
+            6 => add_property(world, &format!("added{number}")),
+            7 if random.u8(..3) == 0 => {
+                let definition = store.definition("Article").unwrap();
+                drop_collection(world, "Article");
+                create(store, random.usize(..20), self.tenants);
+                let properties = definition["properties"].as_array().unwrap().iter();
+                let names = properties.filter_map(|it| it["name"].as_str());
+                names
+                    .filter(|it| it.starts_with("added"))
+                    .for_each(|it| add_property(world, it));
+            }
+            _ if self.tenants.is_empty() => {}
+            _ if !exists => store.add_tenant("Article", tenant, Activity::Hot),
+            8 => store.remove_tenant("Article", tenant),
+            9 => store.set_activity("Article", tenant, Activity::Hot),
+            _ => store.set_activity("Article", tenant, Activity::Cold),
+        }
+    }
+
+    fn run(seed: u64) {
+        let tenants: &[&str] = if seed.is_multiple_of(3) {
+            &[]
+        } else {
+            &TENANTS[..3]
+        };
+        let mut history = History {
+            sites: Sites::synced(20, tenants),
+            random: fastrand::Rng::with_seed(seed),
+            tenants,
+            changes: 0,
+        };
+        for round in 0..8 {
+            (0..3).for_each(|_| history.change_source());
+            let (sites, random) = (&history.sites, &mut history.random);
+            sites.pass_time();
+            let moment = format!("seed {seed}, round {round}");
+            if random.u8(..3) == 0 {
+                // The source stays as the user has left it only if no tenant is activated there.
+                let words = sites.words(
+                    "Article",
+                    &FLAGS.replace("activate-tenants", "skip-inactive"),
+                );
+                sites
+                    .standby
+                    .run_killed(&words, random.u64(10..60), ("", "/"), Moment::After);
+                continue;
+            }
+            let ended = sites.sync(FLAGS);
+            assert_eq!(ended.code, Some(0), "{moment}: {ended:#?}");
+            sites.assert_equal("Article", &moment);
+        }
+        // After all that, the record is still exact.
+        let sites = &history.sites;
+        sites
+            .source
+            .store()
+            .add_tenant("Article", "z", Activity::Hot);
+        sites.source.store().fill("Article", 5, 4, 99);
+        sites.sync(FLAGS).with(0);
+        let standby = sites.standby.store();
+        let objects = standby.dump("Article");
+        let object = &objects[history.random.usize(..objects.len())];
+        update(standby, object, &json!({"title": "promoted"}), 1);
+        sites.sync(FLAGS).with(8);
+    }
+}
+
+#[test]
+fn every_sync_of_a_random_history_leaves_an_equal_standby() {
+    let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
+    (0..if is_whole { 40 } else { 4 }).for_each(History::run);
+}

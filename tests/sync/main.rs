@@ -1,0 +1,6 @@
+//! `col copy --sync`: the standby equals its source after every run, and no write of another program is ever lost.
+
+mod crashes;
+mod histories;
+mod sites;
+mod standbys;
