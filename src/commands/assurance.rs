@@ -220,7 +220,7 @@ impl<'a> ReplicaCheck<'a> {
             Finding::Settled(assurance) => {
                 // Reads have repaired what the replica listed. Only the server can give it the objects that it lacks.
                 let may_lack = assurance == Some(Assurance::Unproven)
-                    && client.evidence(name).was_stale_before
+                    && client.evidence(name).was_ever_stale
                     && !client.is_blocked(name);
                 if may_lack && self.wait_until_age(REPAIR_TIME).await? {
                     return client.reconnect().map(ControlFlow::Continue);

@@ -43,7 +43,7 @@ impl Client {
         if let Some(collection) = self.replicated.get(name) {
             let mut evidence = collection.evidence.lock();
             *evidence = Evidence {
-                was_stale_before: evidence.was_stale || evidence.was_stale_before,
+                was_ever_stale: evidence.was_ever_stale,
                 ..Evidence::default()
             };
         }

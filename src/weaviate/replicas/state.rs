@@ -48,8 +48,8 @@ pub(crate) struct Evidence {
     pub is_unchecked: bool,
     /// True if a replica had missed a write from before this run.
     pub was_stale: bool,
-    /// True if an earlier read of this run has found that.
-    pub was_stale_before: bool,
+    /// True if any read of this run has found that, even one that cannot repair the replica.
+    pub was_ever_stale: bool,
     /// Set if a replica still lacks objects, with the reason. Then the count of the majority may be too low.
     pub lacking: Option<String>,
 }

@@ -113,9 +113,10 @@ impl Client {
         {
             let mut evidence = collection.evidence.lock();
             evidence.needs_count |= !has_all_ids;
+            let has_missed = read.iter().any(was_missed);
+            evidence.was_ever_stale |= was_stale || has_missed;
             // With `DeleteOnConflict` no read repairs a replica, so this sign would never go away.
-            evidence.was_stale |=
-                was_stale || !settings.deletes_on_conflict && read.iter().any(was_missed);
+            evidence.was_stale |= was_stale || has_missed && !settings.deletes_on_conflict;
         }
         page.given = longest
             .max(page.objects.len())
