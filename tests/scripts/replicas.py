@@ -243,6 +243,9 @@ class Trial:
             if read in ("diff", "verify"):
                 for collection in collections:
                     self.backup(1, collection, "old")
+            if read == "sync":
+                for collection in collections:
+                    self.stale_sync(collection)
             self.make_stale(collections)
             with ThreadPoolExecutor(len(collections)) as pool:
                 results = list(pool.map(getattr(self, f"stale_{read}"), collections))
@@ -271,10 +274,13 @@ class Trial:
         result, path = self.backup(STALE, collection, "new", "--verify")
         return result, differences(self.archived(path), collection.ledger)
 
-    def stale_copy(self, collection):
+    def stale_copy(self, collection, *words):
         copy = collection.named(f"{collection.name}Copy")
-        result = self.finish(self.run(STALE, "copy", collection.name, copy.name))
+        result = self.finish(self.run(STALE, "copy", collection.name, copy.name, *words))
         return result, result[0] == 0 and self.wrong_replica(copy, collection.ledger)
+
+    def stale_sync(self, collection):
+        return self.stale_copy(collection, "--sync")
 
     def stale_diff(self, collection):
         old = next((self.folder / f"{collection.name}-old").glob("C*.json"))
@@ -358,7 +364,7 @@ def main():
     parser.add_argument("--balancer", action="store_true", help="go through nginx, which alternates with each request")
     parser.add_argument("--node-urls", action="store_true", help="pass the address of each node")
     parser.add_argument("--strategies", type=lambda text: text.split(","), default=STRATEGIES)
-    parser.add_argument("--reads", type=lambda text: text.split(","), default=("backup", "copy", "diff", "verify", "clear"))
+    parser.add_argument("--reads", type=lambda text: text.split(","), default=("backup", "copy", "sync", "diff", "verify", "clear"))
     parser.add_argument("--moves", type=int, default=12, help="the number of moves")
     parser.add_argument("--rate", type=float, default=80, help="writes per second of all writers together")
     parser.add_argument("--drain", help="passed on to a move")

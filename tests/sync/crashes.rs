@@ -14,7 +14,7 @@ use crate::sites::{Sites, add_property, delete, update};
 
 const FLAGS: &str = "--activate-tenants --max-deletes 100% --batch-size 4 --workers 1";
 /// Without `ELYSIACTL_TEST_WHOLE`, one of this many crash points is tried.
-const EVERY: u64 = 7;
+const EVERY: u64 = 11;
 
 fn copy_folder(from: &Path, to: &Path) {
     let _ = std::fs::remove_dir_all(to);

@@ -332,35 +332,58 @@ fn a_group_keeps_its_references_and_may_grow() {
 
 #[test]
 fn a_stale_replica_neither_deletes_from_the_standby_nor_looks_like_a_promotion() {
-    let clusters = [Store::cluster(3), Store::cluster(3)];
-    let [source, standby] = clusters
-        .each_ref()
-        .map(|it| World::over(Settings::default(), it.node(3)));
-    let sites = Sites { source, standby };
+    let [source, standby] = [Store::cluster(3), Store::cluster(3)];
+    let sites = Sites {
+        source: World::over(Settings::default(), source.node(3)),
+        standby: World::over(Settings::default(), standby.balancer()),
+    };
     let mut definition: Value = sample_definition("Article");
-    definition["replicationConfig"] = json!({"factor": 3});
-    clusters[0].create(&definition).unwrap();
-    clusters[0].fill("Article", 30, 4, 1);
+    definition["replicationConfig"] = json!({"factor": 3, "deletionStrategy": "DeleteOnConflict"});
+    source.create(&definition).unwrap();
+    source.fill("Article", 30, 4, 1);
     sites.pass_time();
     sites.sync("").with(0);
-    // The third replica of each end lacks two objects that the others have.
-    for cluster in &clusters {
-        cluster.set_down(1, true);
-        cluster.set_down(2, true);
-        cluster.dump("Article")[..2]
-            .iter()
-            .for_each(|object| delete(cluster, object));
-        cluster.set_down(1, false);
-        cluster.set_down(2, false);
-    }
-    clusters[0].fill("Article", 3, 4, 2);
+
+    // The third replica of each end misses three objects.
+    source.set_down(3, true);
+    source.fill("Article", 3, 4, 2);
+    source.set_down(3, false);
     sites.pass_time();
-    let node = |number| World::over(Settings::default(), clusters[0].node(number));
-    let nodes = [1, 2, 3].map(node);
-    let urls = nodes.each_ref().map(|it| it.sandbox.url()).join(",");
+    let urls = |cluster: &Store| {
+        let nodes = [1, 2, 3].map(|it| World::over(Settings::default(), cluster.node(it)));
+        (nodes.each_ref().map(|it| it.sandbox.url()).join(","), nodes)
+    };
+    let ((of_source, _nodes), (of_standby, _others)) = (urls(&source), urls(&standby));
+    let flags = format!("--node-url {of_source} --max-deletes 0");
+    standby.set_down(3, true);
+    sites.sync(&format!("{flags} --allow-degraded")).with(3);
+    standby.set_down(3, false);
+    assert_eq!(standby.replica(3).count("Article"), 30);
+
     let ended = sites
-        .sync(&format!("--node-url {urls} --max-deletes 0"))
+        .sync(&format!("{flags} --target-node-url {of_standby}"))
         .with(0);
-    assert_says(&ended, "3 objects copied, 0 deleted");
-    assert_eq!(clusters[1].replica(1).count("Article"), 33);
+    assert_says(&ended, "0 objects copied, 0 deleted");
+    for node in 1..=3 {
+        assert_eq!(standby.replica(node).count("Article"), 33);
+    }
+}
+
+#[test]
+fn a_new_member_of_a_nested_object_is_followed() {
+    let sites = Sites::empty();
+    let write = |members: Value| {
+        let object = json!({"class": "Article", "properties": {"details": members}});
+        support::post(
+            sites.source.sandbox.addr(),
+            "/v1/objects",
+            &object.to_string(),
+        );
+    };
+    write(json!({"a": 1}));
+    sites.sync("").with(0);
+    write(json!({"a": 2, "b": "new"}));
+    add_property(&sites.source, "rank");
+    assert_says(&sites.sync("").with(0), "1 object copied");
+    assert!(sites.source.store().dump("Article") == sites.standby.store().dump("Article"));
 }

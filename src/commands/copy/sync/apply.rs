@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::commands::copy::changes::GROUP;
+use crate::commands::copy::changes::{Contents, GROUP};
 use crate::commands::copy::facts::Synced;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
@@ -26,7 +26,7 @@ use crate::event::Event;
 use crate::model::{Key, Tenant};
 use crate::pipe::{Page, Reject, Selection};
 use crate::sync::Mutex;
-use crate::weaviate::{TenantState, TenantStatus, version_numbers};
+use crate::weaviate::{Effect, TenantState, TenantStatus, version_numbers};
 
 /// Brings one standby to the state of its source.
 pub(super) struct Follower<'a> {
@@ -109,6 +109,11 @@ impl<'a> Follower<'a> {
         if !new.is_empty() {
             standby.now.target = member.add_properties(&new).await?;
         }
+        // The server adds new members of nested objects to the definition by itself.
+        member
+            .target
+            .guard
+            .change(|marks| marks.definition = None)?;
         replace_tenants(member, &deleted, &created).await?;
         for tenant in &deleted {
             standby.tenants.remove(tenant);
@@ -229,27 +234,17 @@ impl<'a> Follower<'a> {
         let pause = self.rate.after(&page);
         let ours = standby.contents(&comparison.source, &page)?;
         let theirs = standby.read_own(comparison, keys).await?;
-        let differs = |key: &Key| match (ours.get(key), theirs.get(key)) {
-            (Some(ours), Some(theirs)) => !theirs.equals(ours),
-            (ours, _) => ours.is_some(),
-        };
-        let differing: BTreeSet<Key> = keys.iter().filter(|key| differs(key)).cloned().collect();
         let mut rejects = page.unreadable.clone();
-        if !differing.is_empty() {
-            let intents = ours.iter().filter(|(key, _)| differing.contains(key));
-            let intents =
-                intents.map(|(key, it)| (key.clone(), Version::Updated(it.fingerprint())));
-            standby.record.intend(intents.collect())?;
-            rejects.extend(self.write(page, differing).await?);
-        }
+        rejects.extend(self.write(page, &ours, &theirs).await?);
         let failed: BTreeMap<Key, String> =
             rejects.into_iter().map(|it| (it.key, it.reason)).collect();
-        let complete = ours.iter().filter(|(key, _)| !failed.contains_key(key));
-        let version = |updated| Version::read_after(updated, standby.source_time);
-        standby
-            .record
-            .source
-            .add(complete.map(|(key, it)| (key.clone(), version(it.times.updated))))?;
+        // A replica that is down gets them from a later sync.
+        if self.member.target.client.degraded().is_none() {
+            let complete = ours.iter().filter(|(key, _)| !failed.contains_key(key));
+            let version = |updated| Version::read_after(updated, standby.source_time);
+            let versions = complete.map(|(key, it)| (key.clone(), version(it.times.updated)));
+            standby.record.source.add(versions)?;
+        }
         let there: BTreeSet<Key> = ours.keys().chain(failed.keys()).cloned().collect();
         {
             let mut rejected = self.rejected.lock();
@@ -284,15 +279,41 @@ impl<'a> Follower<'a> {
         Ok(page)
     }
 
-    /// Writes these objects of the page, and records the versions that the standby gives them. Returns the rejected ones.
-    async fn write(&self, page: Page, keys: BTreeSet<Key>) -> Result<Vec<Reject>> {
-        let sorted = Vec::from_iter(keys.iter().cloned());
-        let selection = Arc::new(Selection {
-            objects: Some(keys),
-            ..Selection::default()
-        });
-        let copied = self.copier.write(self.member, selection.of(page)?).await?;
-        self.done.lock().copied += copied.written.len() as u64;
+    /// Writes the objects of the page that differ, and records the versions that the standby gives them. Returns the
+    /// rejected ones.
+    async fn write(&self, page: Page, ours: &Contents, theirs: &Contents) -> Result<Vec<Reject>> {
+        let target = &self.member.target;
+        let (mut differing, mut equal, mut intents) = (BTreeSet::new(), Vec::new(), Vec::new());
+        for (key, content) in ours {
+            if theirs.get(key).is_none_or(|it| !it.equals(content)) {
+                differing.insert(key.clone());
+            } else if target.has_replicas() {
+                // An earlier sync may have ended before every replica had it.
+                equal.push(key.clone());
+            } else {
+                continue;
+            }
+            intents.push((key.clone(), Version::Updated(content.fingerprint())));
+        }
+        if intents.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut sorted: Vec<Key> = intents.iter().map(|(key, _)| key.clone()).collect();
+        sorted.sort();
+        self.standby.record.intend(intents)?;
+        let mut rejects = Vec::new();
+        if !differing.is_empty() {
+            let selection = Arc::new(Selection {
+                objects: Some(differing),
+                ..Selection::default()
+            });
+            let copied = self.copier.write(self.member, selection.of(page)?).await?;
+            self.done.lock().copied += copied.written.len() as u64;
+            rejects = [copied.refused, copied.unlinked].concat();
+        }
+        if !equal.is_empty() {
+            target.spread(equal, Effect::Written).await?;
+        }
         let stored = self.standby.read(&self.copier.comparison, &sorted).await?;
         let version = |key: Key| {
             let time = stored.get(&key).map(|it| it.times.updated);
@@ -301,7 +322,7 @@ impl<'a> Follower<'a> {
         self.standby
             .record
             .confirm(sorted.into_iter().map(version).collect())?;
-        Ok([copied.refused, copied.unlinked].concat())
+        Ok(rejects)
     }
 
     /// Gives the tenants their states, creates aliases, and records the result.

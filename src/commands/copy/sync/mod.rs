@@ -87,6 +87,10 @@ pub(super) async fn record_standby(
         }
     }
     of_source.finish()?;
+    if member.target.client.degraded().is_some() {
+        // So a later sync brings every object to the replica that is down.
+        record.source.clear()?;
+    }
     of_standby.finish()?;
     record.save()
 }

@@ -49,11 +49,13 @@ pub(super) struct Counts {
 impl Standby<'_> {
     /// Refuses a standby that another program has written to.
     pub async fn scan(&mut self) -> Result<Scan> {
-        let doing = format!(
-            "compare the versions of `{}` with its source",
-            self.request.name
-        );
-        self.session.reporter.event(&Event::Stage { doing: &doing });
+        if self.folder.is_some() {
+            let doing = format!(
+                "compare the versions of `{}` with its source",
+                self.request.name
+            );
+            self.session.reporter.event(&Event::Stage { doing: &doing });
+        }
         self.check_ends()?;
         self.tidy_record().await?;
         let mut scan = Scan {
@@ -63,7 +65,7 @@ impl Standby<'_> {
             counts: Counts::default(),
             assurance: None,
         };
-        let wakes_standby = |it: TenantPair| it.lists_standby() && it.is_inactive_in_standby();
+        let wakes_standby = |it: TenantPair| it.lists_standby && it.is_inactive_in_standby();
         let wakes = |tenant: &Tenant| {
             let pair = self.tenants.get(tenant);
             pair.is_some_and(|it| it.wakes_source() || wakes_standby(*it))
@@ -88,7 +90,7 @@ impl Standby<'_> {
     async fn scan_window(&self, window: &Window, scan: &mut Scan) -> Result<()> {
         let followed = self.tenants_in(window, |_, it| it.treatment == Treatment::Follow);
         let source = self.comparison(&followed)?;
-        let standby = self.comparison(&self.tenants_in(window, |_, it| it.lists_standby()))?;
+        let standby = self.comparison(&self.tenants_in(window, |_, it| it.lists_standby))?;
         let (waiting, name) = (source.policy.apart(), &self.request.collection);
         let mut check = ReplicaCheck::new(self.session, &waiting, self.source, name, followed);
         let before = scan.counts;
@@ -245,7 +247,7 @@ impl OwnObjects<'_> {
     /// True if the standby has the tenant of this object, and it is not listed.
     fn is_unlisted(&self, key: &Key) -> bool {
         let pair = self.standby.tenants.get(&key.tenant);
-        pair.is_some_and(|it| it.standby.is_some() && !it.lists_standby())
+        pair.is_some_and(|it| it.standby.is_some() && !it.lists_standby)
     }
 }
 

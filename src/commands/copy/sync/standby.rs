@@ -126,9 +126,12 @@ impl<'a> Standby<'a> {
                 .with_kept("nothing was changed")
                 .with_hint(START_OVER));
         }
-        let before = about.source_definition.properties()?.into_iter();
-        let comparable = with_properties(&self.now.source, &before.map(|it| it.name).collect())?;
-        if let Some(first) = definition_holds(&about.source_definition, &comparable)?.first() {
+        let settings = |definition| with_properties(definition, &BTreeSet::new());
+        let (before, now) = (
+            settings(&about.source_definition)?,
+            settings(&self.now.source)?,
+        );
+        if let Some(first) = definition_holds(&before, &now)?.first() {
             self.session.warn(&format!(
                 "a setting of `{source}` has changed, and `{name}` does not follow it: {first}"
             ));

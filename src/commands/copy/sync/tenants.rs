@@ -26,6 +26,8 @@ pub(super) struct TenantPair {
     pub source: Option<TenantStatus>,
     pub standby: Option<TenantStatus>,
     pub treatment: Treatment,
+    /// True if its objects in the standby are listed and checked.
+    pub lists_standby: bool,
 }
 
 impl TenantPair {
@@ -38,15 +40,6 @@ impl TenantPair {
         self.standby
             .is_some_and(|status| status != TenantStatus::Hot)
     }
-
-    /// True if its objects in the standby are checked.
-    pub fn lists_standby(self) -> bool {
-        match self.treatment {
-            Treatment::Follow | Treatment::Delete => self.standby.is_some(),
-            Treatment::Skip => self.standby == Some(TenantStatus::Hot),
-            Treatment::Ignore => false,
-        }
-    }
 }
 
 /// Pairs the tenants of both ends. Unless it `may_activate`, a run skips those that would need that.
@@ -58,24 +51,26 @@ pub(super) fn pair(
     let wakes = may_activate && request.inactive == Inactive::Activate;
     let pair = |tenant: &Tenant| {
         let (source, standby) = (source.get(tenant).copied(), standby.get(tenant).copied());
+        let is_listable = may_activate || standby.is_none_or(|it| it == TenantStatus::Hot);
         let treatment = match source {
             _ if !request.selects_tenant(tenant.as_str()) => Treatment::Ignore,
-            _ if !may_activate && standby.is_some_and(|it| it != TenantStatus::Hot) => {
-                Treatment::Skip
-            }
             None => Treatment::Delete,
-            Some(TenantStatus::Hot) => Treatment::Follow,
+            Some(TenantStatus::Hot) if is_listable => Treatment::Follow,
             Some(TenantStatus::Cold) if wakes => Treatment::Follow,
             Some(_) => Treatment::Skip,
         };
-        (
-            tenant.clone(),
-            TenantPair {
-                source,
-                standby,
-                treatment,
-            },
-        )
+        let lists_standby = match treatment {
+            Treatment::Follow | Treatment::Delete => standby.is_some() && is_listable,
+            Treatment::Skip => standby == Some(TenantStatus::Hot),
+            Treatment::Ignore => false,
+        };
+        let pair = TenantPair {
+            source,
+            standby,
+            treatment,
+            lists_standby,
+        };
+        (tenant.clone(), pair)
     };
     source.keys().chain(standby.keys()).map(pair).collect()
 }
