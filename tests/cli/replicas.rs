@@ -623,3 +623,30 @@ fn an_update_that_appears_long_after_its_stamp_is_caught_up() {
         );
     }
 }
+
+/// The listing and the read by id must agree on it, or the last pass is repeated until its time is over.
+#[test]
+fn a_move_ends_with_an_update_that_only_one_replica_got_while_the_block_arrived() {
+    for deaf in [1, 2] {
+        let cluster = Cluster::new(USUAL);
+        let store = cluster.store().clone();
+        cluster.world.at_request(1, BLOCK, move || {
+            let object = &store.dump("Article")[0];
+            let newer = updated(&store, object, 1_000);
+            [deaf, STALE]
+                .into_iter()
+                .for_each(|node| store.set_deaf(node, true));
+            store.put("Article", "", object.id, Some(newer));
+            [deaf, STALE]
+                .into_iter()
+                .for_each(|node| store.set_deaf(node, false));
+        });
+        cluster
+            .world
+            .run(&format!("{MOVE} --block-writes-at-most 30s"))
+            .with(0);
+        let copied = cluster.store().dump("Copy");
+        assert_eq!(copied.len(), 60);
+        assert!(copied[0].properties.contains("changed"), "{deaf}");
+    }
+}

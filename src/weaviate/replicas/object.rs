@@ -91,7 +91,13 @@ impl Client {
         {
             return self.show_at(Level::One, request).await;
         }
-        self.decide(&collection, request, Level::Quorum).await
+        // Nothing is repaired during a block. A quorum could then miss for good a version that the pages show.
+        let level = if collection.is_blocked() {
+            self.highest_level()
+        } else {
+            Level::Quorum
+        };
+        self.decide(&collection, request, level).await
     }
 
     /// One object with its vectors.
