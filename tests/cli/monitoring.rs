@@ -125,7 +125,11 @@ fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboa
     world.run(&format!("{words} whole")).with(0);
     let complete = samples(&read(), false);
     assert!(sum(&complete, success) > 1.7e9, "{complete:#?}");
-    let known = found.keys().chain(complete.keys());
+    world
+        .run("col copy Article Standby --sync --metrics-file jobs.prom")
+        .with(0);
+    let synced = samples(&read(), false);
+    let known = found.keys().chain(complete.keys()).chain(synced.keys());
     let known: BTreeSet<&str> = known
         .map(|series| series.split('{').next().unwrap())
         .collect();

@@ -54,6 +54,16 @@ enum Lag {
     Tombstone,
 }
 
+impl Lag {
+    /// The update time of the version, if there is one.
+    fn updated(&self) -> Option<i64> {
+        match self {
+            Lag::Older(object) => Some(object.updated),
+            Lag::Nothing | Lag::Tombstone => None,
+        }
+    }
+}
+
 /// How the replicas of one partition differ from its newest objects.
 #[derive(Debug, Clone, Default)]
 pub(in crate::sandbox) struct Lags {
@@ -166,7 +176,8 @@ impl Lags {
         all
     }
 
-    /// Compares an object on these nodes and repairs it. The nodes are assumed to include one with the newest version.
+    /// Compares an object on these nodes and repairs it. Unless they agree, they are assumed to include one with the
+    /// newest version.
     pub fn repair(
         &mut self,
         objects: &mut Objects,
@@ -181,6 +192,13 @@ impl Lags {
         else {
             return Repair::Done;
         };
+        let version = |node: &usize| lags.get(node).map(Lag::updated);
+        if asked
+            .windows(2)
+            .all(|pair| version(&pair[0]) == version(&pair[1]))
+        {
+            return Repair::Done;
+        }
         let has_tombstone = asked
             .iter()
             .any(|node| matches!(lags.get(node), Some(Lag::Tombstone)));
