@@ -4,14 +4,11 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
-use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
+use crate::storage::{MANIFEST, Storage};
 
 /// A prune deletes an archive within this time after it has announced it. An older mark is left over from a killed one.
 pub(super) const STALE: SignedDuration = SignedDuration::from_mins(10);
-
-/// The manifest makes a folder an archive.
-pub(super) const MANIFEST: &str = "manifest.json";
 
 const ENDING: &str = ".deleted";
 

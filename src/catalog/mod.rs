@@ -10,6 +10,8 @@
 //! | `.runs/…` | which collections a run was to save, and its archives |
 //! | `.NAME.deleted` | that an archive is being deleted |
 //!
+//! At an append-only destination, a listing still shows such a file after it was removed; it then reads as missing.
+//!
 //! This module opens no archives. Nothing here decides by the cache.
 
 mod cache;
@@ -29,7 +31,7 @@ pub(crate) use entry::{is_differential, twin_of};
 pub(crate) use mark::is_there;
 pub use mark::leftovers;
 pub use readers::{Reading, reader_of, used};
-pub(crate) use removal::{REPEATED, locked_until};
+pub(crate) use removal::{REPEATED, abandon, locked_until};
 pub use removal::{Removal, remove, remove_rest};
 pub use retention::{Candidate, Policy, Reason};
 pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord};

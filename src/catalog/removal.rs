@@ -11,11 +11,11 @@ use std::time::Instant;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::mark::{MANIFEST, Mark, STALE, is_there};
+use super::mark::{Mark, STALE, is_there};
 use super::readers::{Announcement, forget_all, reader_of};
 use super::verification::Verification;
 use crate::error::{Error, Kind, Result};
-use crate::storage::Storage;
+use crate::storage::{MANIFEST, Staging, Storage};
 
 /// How long the files of a folder stay after its manifest.
 const REST: SignedDuration = SignedDuration::from_hours(1);
@@ -137,6 +137,15 @@ impl<'a> Deletion<'a> {
         remove_all(storage, archive)?;
         Ok(Removal::Done)
     }
+}
+
+/// Leaves an unfinished append-only archive to a later prune, as if its deletion had begun.
+pub(crate) fn abandon(storage: &dyn Storage, archive: &str) -> Result<()> {
+    let staging = Staging::of(storage, archive);
+    if staging.lacks_manifest()? && !staging.was_finished()? {
+        Mark::at(Timestamp::now()).save(storage, archive)?;
+    }
+    Ok(())
 }
 
 /// The time until which the store has locked an archive that is a folder. Its manifest is its newest file.

@@ -8,9 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::append_only::AppendAware;
 use super::remote::Remote;
 use super::remote::address::Address;
 use super::remote::service::Service;
+use super::revisions::OldRevisions;
 use super::{Local, Storage};
 use crate::error::{Error, Kind, Result};
 use crate::retry::Policy;
@@ -127,17 +129,46 @@ pub fn is_remote(place: &Path) -> bool {
 /// Opens the storage at a location that [`Destination::parse`] returned. Requests to an object store are retried as
 /// `policy` says.
 pub fn open(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
-    match place.to_str().and_then(address) {
-        Some(address) => Ok(Arc::new(Remote::open(&address?, policy)?)),
-        None => Ok(Arc::new(Local::at(place))),
-    }
+    open_for_backup(place, policy, Writing::default())
 }
 
 /// As [`open`]; the group of new files and folders in a local place may read them.
 pub fn open_for_group(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
-    match is_remote(place) {
-        true => open(place, policy),
-        false => Ok(Arc::new(Local::at(place).readable_by_group())),
+    let writing = Writing {
+        is_group_readable: true,
+        is_append_only: false,
+    };
+    open_for_backup(place, policy, writing)
+}
+
+/// How a backup writes to its destination.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Writing {
+    pub is_group_readable: bool,
+    pub is_append_only: bool,
+}
+
+/// As [`open`], for a run that writes in this way.
+pub(crate) fn open_for_backup(
+    place: &Path,
+    policy: &Policy,
+    writing: Writing,
+) -> Result<Arc<dyn Storage>> {
+    let bare = open_bare(place, policy, writing.is_group_readable)?;
+    Ok(Arc::new(AppendAware::new(bare, writing.is_append_only)))
+}
+
+/// The revisions at a location that no longer count.
+pub(crate) fn old_revisions(place: &Path, policy: &Policy) -> Result<OldRevisions> {
+    open_bare(place, policy, false).map(OldRevisions)
+}
+
+/// The objects at a location as they are stored.
+fn open_bare(place: &Path, policy: &Policy, is_group_readable: bool) -> Result<Arc<dyn Storage>> {
+    match place.to_str().and_then(address) {
+        Some(address) => Ok(Arc::new(Remote::open(&address?, policy)?)),
+        None if is_group_readable => Ok(Arc::new(Local::at(place).readable_by_group())),
+        None => Ok(Arc::new(Local::at(place))),
     }
 }
 

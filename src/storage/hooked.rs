@@ -94,6 +94,14 @@ impl Storage for Hooked {
         self.told(Call::Put(key.into()))?.put(key, bytes)
     }
 
+    fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
+        self.told(Call::Put(key.into()))?.create(key, bytes)
+    }
+
+    fn is_append_only(&self) -> bool {
+        self.inner.is_append_only()
+    }
+
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
         self.told(Call::Put(key.into()))?.swap(key, from, to)
     }

@@ -47,6 +47,28 @@ impl Local {
         Ok(file)
     }
 
+    /// Writes a temporary file, to which `rename` gives its name.
+    fn put_by(
+        &self,
+        key: &str,
+        bytes: &[u8],
+        rename: fn(&Path, &Path) -> Result<()>,
+    ) -> Result<()> {
+        let path = self.path(key);
+        let temporary = disk::temporary(&path);
+        // Locked until it has its final name, because other processes may write the same object.
+        let file = self.writable(&temporary, disk::lock_temporary)?;
+        let filled = file
+            .write_at(bytes, 0)
+            .and_then(|()| AppendFile::sync(&file))
+            .and_then(|()| rename(&temporary, &path));
+        if filled.is_err() {
+            // Report the error of the write. A leftover temporary file only takes space.
+            let _ = fs::remove_file(&temporary);
+        }
+        filled.and_then(|()| sync_folder(&self.parent(key)))
+    }
+
     fn cannot(&self, what: &str, key: &str) -> String {
         format!("cannot {what} `{}`", self.path(key).display())
     }
@@ -78,21 +100,19 @@ impl Storage for Local {
     }
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
-        let path = self.path(key);
-        let temporary = disk::temporary(&path);
-        // Locked until it has its final name, because other processes may write the same object.
-        let file = self.writable(&temporary, disk::lock_temporary)?;
-        let filled = file
-            .write_at(bytes, 0)
-            .and_then(|()| AppendFile::sync(&file))
-            .and_then(|()| {
-                fs::rename(&temporary, &path).doing(|| format!("cannot write `{}`", path.display()))
-            });
-        if filled.is_err() {
-            // Report the error of the write. A leftover temporary file only takes space.
-            let _ = fs::remove_file(&temporary);
+        self.put_by(key, bytes, |temporary, path| {
+            fs::rename(temporary, path).doing(|| format!("cannot write `{}`", path.display()))
+        })
+    }
+
+    fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
+        match self.put_by(key, bytes, rename_without_replacing) {
+            Err(error) if error.kind() == Kind::Mismatch => {
+                let is_as_long = self.read(key)?.length()? == bytes.len() as u64;
+                Ok(is_as_long && self.read_whole(key, bytes.len() as u64)? == bytes)
+            }
+            created => created.map(|()| true),
         }
-        filled.and_then(|()| sync_folder(&self.parent(key)))
     }
 
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {

@@ -6,21 +6,28 @@
 //! ([`Local`]) or a bucket of an object store. [`Staging`] manages an archive until it is published. [`Hooked`] wraps
 //! any storage, reports every call before it happens, and can make it fail.
 //!
+//! At a destination that a backup with `--append-only` has marked, [`open`] keeps hidden files as revisions that are
+//! created once.
+//!
 //! [`Storage`] is a trait of its own, and `object_store` is used only behind it. A document is one file that grows, is
 //! truncated on resume, and gets its final header at the end, but `object_store` writes only whole objects. Local archives
 //! also need modes for files and folders, and must not be written through symbolic links; its local store has neither.
 
+mod append_only;
 mod destination;
 mod hooked;
 mod local;
 mod remote;
+mod revisions;
 pub(crate) mod small_file;
 mod staging;
 
 pub use destination::{Destination, hurried, is_remote, open, open_for_group};
+pub(crate) use destination::{Writing, old_revisions, open_for_backup};
 pub use hooked::{Call, Hooked};
 pub use local::Local;
 pub(crate) use remote::meaning::is_locked;
+pub(crate) use staging::MANIFEST;
 pub use staging::{Staging, maybe_unfinished};
 
 use std::io::Read as _;
@@ -36,6 +43,20 @@ pub trait Storage: Send + Sync {
     /// Writes a whole object and replaces an existing one. If the call is interrupted, the object has either its old
     /// or its new content. Content and name are durable on return.
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()>;
+
+    /// Writes a whole object, unless there is one. True if the object now has these bytes, so the call may be repeated.
+    fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
+        match self.read_whole(key, bytes.len() as u64) {
+            Err(error) if error.kind() == Kind::NotFound => self.put(key, bytes).map(|()| true),
+            Err(error) if error.kind() == Kind::Difference => Ok(false),
+            present => Ok(present? == bytes),
+        }
+    }
+
+    /// True if the files of archives can be neither removed nor written again with other bytes.
+    fn is_append_only(&self) -> bool {
+        false
+    }
 
     /// Puts a whole object only if the present one is `from`, or if there is none and `from` is `None`. Of several runs that
     /// change the same value at once exactly one succeeds. May be repeated: a value that is `to` already is [`Swapped::Yes`].
@@ -167,6 +188,15 @@ pub trait AppendFile: Handle {
 pub trait Written: Send {
     /// Makes the content durable.
     fn sync(&self) -> Result<()>;
+}
+
+/// An object that is durable already.
+struct Durable;
+
+impl Written for Durable {
+    fn sync(&self) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// The maximum size of a text file that is read into memory, in bytes.

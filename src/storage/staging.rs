@@ -3,6 +3,7 @@
 //! If the storage can rename, the archive has a hidden name that ends in `.partial` until it is published. Otherwise
 //! it has its final name from the start, and a marker file in its folder shows that it is unfinished. A versioned
 //! bucket that is undeleted brings that file back; the report beside the archive, which is written later, overrules it.
+//! On append-only storage there is no marker: a folder is unfinished until it has its manifest.
 
 use super::Storage;
 use crate::disk::hidden_name;
@@ -10,6 +11,9 @@ use crate::error::{Kind, Result};
 
 /// The marker file of an unfinished archive, for stores that cannot rename.
 pub const UNFINISHED: &str = "_UNFINISHED";
+
+/// The manifest makes a folder an archive.
+pub(crate) const MANIFEST: &str = "manifest.json";
 
 /// The content of the marker file.
 const WHY: &[u8] =
@@ -42,7 +46,7 @@ impl<'a> Staging<'a> {
     /// Must be called before anything else of the archive is written, so that the archive is always recognised as
     /// unfinished.
     pub fn begin(&self) -> Result<()> {
-        match self.storage.can_rename() {
+        match self.storage.can_rename() || self.storage.is_append_only() {
             true => self.storage.make_folder(""),
             false => self.storage.put(&self.mark(), WHY),
         }
@@ -50,6 +54,9 @@ impl<'a> Staging<'a> {
 
     /// True if the archive was started and is not published.
     pub fn is_unfinished(&self) -> Result<bool> {
+        if self.storage.is_append_only() && self.lacks_manifest()? {
+            return Ok(true);
+        }
         match self.storage.can_rename() {
             true => self.storage.exists(&self.key()),
             // One request; to ask whether it exists takes two.
@@ -58,6 +65,12 @@ impl<'a> Staging<'a> {
                 read => read.and_then(|_| Ok(!self.was_finished()?)),
             },
         }
+    }
+
+    /// True if a folder has the final name, and no manifest.
+    pub(crate) fn lacks_manifest(&self) -> Result<bool> {
+        let manifest = format!("{}/{MANIFEST}", self.name);
+        Ok(self.storage.is_folder(self.name)? && !self.storage.exists(&manifest)?)
     }
 
     /// The keys of the report, plain and encrypted. A backup writes one of them after it has published the archive.
@@ -90,12 +103,12 @@ impl<'a> Staging<'a> {
         }
     }
 
-    /// Removes the unfinished archive, if there is one. A published archive is kept.
+    /// Removes the unfinished archive, if there is one. A published archive is kept, and so is any on append-only storage.
     pub fn discard(&self) -> Result<()> {
         if self.storage.can_rename() {
             return self.storage.remove(&self.key());
         }
-        if !self.is_unfinished()? {
+        if self.storage.is_append_only() || !self.is_unfinished()? {
             return Ok(());
         }
         // The marker file is removed last, so that a crash leaves an archive that is still recognised as unfinished.
@@ -106,6 +119,12 @@ impl<'a> Staging<'a> {
         }
         self.storage.remove(&self.mark())
     }
+}
+
+/// True for the hidden name of an unfinished archive, and for its files.
+pub(super) fn is_staged(key: &str) -> bool {
+    let name = key.split('/').next();
+    name.is_some_and(|name| name.ends_with(".partial"))
 }
 
 /// The names of archives at a destination that may be unfinished, by their names alone.

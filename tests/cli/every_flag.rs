@@ -82,6 +82,7 @@ const SHARED: &[&str] = &[
 ];
 
 const BACKUP: &[Case] = &[
+    ("Article -o out", &["--append-only"]),
     (
         "Article -o out",
         &[
@@ -277,6 +278,7 @@ const CLEAR: &[Case] = &[
             "--decrypt-with {keys}/private",
         ],
     ),
+    ("Article --force --backup-to out", &["--append-only"]),
     ("Article Book --force", &["--delete-schema"]),
     ("Article --force", &["--method by-id"]),
     ("Article --force", &["--with-new"]),
@@ -616,6 +618,11 @@ impl<'a> Stage<'a> {
                     .into_string()
                     .unwrap()
                     .replace(|it: char| it.is_numeric() || it == '_', "");
+                // An append-only destination keeps the leases of all jobs, and marks those that were started over.
+                let is_of_a_job = name.ends_with(".lease") || name.ends_with(".deleted");
+                if is_of_a_job && entry.path().with_file_name(".append-only").exists() {
+                    continue;
+                }
                 let mode = entry.metadata().unwrap().permissions().mode();
                 all.insert(format!("file {folder}/{name} {mode:o}"));
             }

@@ -1,5 +1,6 @@
 //! Archives on a local disk and in an object store: the same commands, the same result, whatever happens on the way.
 
+mod append_only;
 mod azure;
 mod backups;
 mod conformance;

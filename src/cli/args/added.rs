@@ -22,6 +22,8 @@ type Augment = fn(Command) -> Command;
 /// The group of commands, the command, and its flags.
 const GROUPS: &[(&str, &str, Augment)] = &[
     ("col", "backup", VectorFlags::augment_args),
+    ("col", "backup", AppendFlags::augment_args),
+    ("col", "clear", AppendFlags::augment_args),
     ("col", "create", DefinitionFlags::augment_args),
     ("col", "restore", ColumnFlags::augment_args),
     ("col", "restore", restore_choice),
@@ -64,6 +66,13 @@ struct VectorFlags {
     /// Back up the vectors (the default)
     #[arg(long, conflicts_with = "skip_vectors")]
     include_vectors: bool,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct AppendFlags {
+    /// Never replace or delete anything at the backup's destination; for Object Lock, and for keys that cannot delete
+    #[arg(long)]
+    pub append_only: bool,
 }
 
 #[derive(Args, Clone, Debug, Default)]

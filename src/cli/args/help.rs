@@ -19,7 +19,7 @@ const GROUPS: [(&str, &str); 17] = [
     ),
     (
         "Archive",
-        "output format compress compression keep-last tag note cluster-label part-size group-readable",
+        "output format compress compression keep-last tag note cluster-label part-size group-readable append-only",
     ),
     ("Differential archives", "differential full-every compare"),
     (

@@ -7,11 +7,11 @@ use secrecy::SecretString;
 use toml::{Table, Value};
 
 use super::super::args::{Environment, values};
-use super::places::home;
+use super::places::{config_file, home};
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::storage::read_small_text;
 
-const KEYS: [&str; 16] = [
+const KEYS: [&str; 17] = [
     "url",
     "grpc_url",
     "api_key_file",
@@ -23,12 +23,15 @@ const KEYS: [&str; 16] = [
     "client_key",
     "access",
     "protect",
+    APPEND_ONLY,
     "hooks",
     "encrypt_to",
     "passphrase_file",
     "decrypt_with",
     "index_key",
 ];
+
+const APPEND_ONLY: &str = "append_only";
 
 const HOOK_KEYS: [&str; 4] = ["on_success", "on_failure", "timeout", "ping_url"];
 
@@ -129,6 +132,17 @@ pub(super) fn read_with_keys(
     Ok((found.map(|index| profiles.swap_remove(index).1), names))
 }
 
+/// True if the profile `name`, which [`read`] has checked, has `append_only = true`. The released [`Profile`] cannot hold it.
+pub(crate) fn is_append_only(name: &str, environment: &Environment) -> Result<bool> {
+    let Some(path) = config_file(environment) else {
+        return Ok(false);
+    };
+    let text = read_small_text(&path).doing(|| format!("cannot read `{}`", path.display()))?;
+    let table: Table = text.parse().unwrap_or_default();
+    let profile = table.get("profile").and_then(|profiles| profiles.get(name));
+    Ok(profile.and_then(|it| it.get(APPEND_ONLY)?.as_bool()) == Some(true))
+}
+
 struct File<'a> {
     path: &'a Path,
     home: Option<PathBuf>,
@@ -176,6 +190,9 @@ impl File<'_> {
                 _ => format!("known keys are {}", KEYS.join(", ")),
             };
             return Err(self.wrong(format!("unknown key `{key}` in profile `{name}`"), hint));
+        }
+        if table.get(APPEND_ONLY).is_some_and(|it| !it.is_bool()) {
+            return Err(self.wrong_type(APPEND_ONLY, "true or false"));
         }
         let profile = Profile {
             url: self.text(table, "url")?,

@@ -2,9 +2,10 @@
 
 use crate::api::{BackupOptions, Differential, Limits, Request};
 use crate::archive::Format;
+use crate::cli::args::added::AppendFlags;
 use crate::cli::args::backup::{BackupArgs, Compression, Format as FormatArg};
 use crate::cli::args::keys::{Compare, DifferentialFlags};
-use crate::cli::config::Purpose;
+use crate::cli::config::{Purpose, profile};
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, ChosenCollections, choose};
 use crate::cli::run::{Done, Run, pipes};
@@ -27,6 +28,11 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         Purpose::Read
     };
     let ends = Connections::to(run.connect(purpose)?);
+    let is_append_only = is_append_only(run, &ends, !args.is_piped())?;
+    let args = &BackupArgs {
+        format: args.format.or(is_append_only.then_some(FormatArg::Jsonl)),
+        ..args.clone()
+    };
     let session = run.session(&args.tuning, &args.resume)?;
     let choice = Choice {
         names: &args.names,
@@ -55,6 +61,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         inactive: inactive(args.activate_tenants, args.skip_inactive),
         subset: args.subset.subset(),
         is_group_readable: args.group_readable,
+        is_append_only,
         labels: Labels {
             tags: args.tags.clone(),
             note: args.note.clone().unwrap_or_default(),
@@ -119,6 +126,15 @@ fn as_folder(args: &BackupArgs, what: &str) -> Result<BackupArgs> {
             .with_kept("nothing was changed")
             .with_hint(hint),
     )
+}
+
+/// What `--append-only` says, or the profile if the command `has_destination`.
+pub(super) fn is_append_only(run: &Run, ends: &Connections, has_destination: bool) -> Result<bool> {
+    match &ends.main.profile {
+        _ if run.line.added::<AppendFlags>()?.append_only => Ok(true),
+        Some(name) if has_destination => profile::is_append_only(name, &run.environment),
+        _ => Ok(false),
+    }
 }
 
 /// What `--activate-tenants` and `--skip-inactive` say.

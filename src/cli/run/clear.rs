@@ -25,6 +25,7 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
             .with_kept("nothing was changed")
             .with_hint("pass the private key with --decrypt-with"));
     }
+    let is_append_only = backup_to.is_some() && super::backup::is_append_only(run, &ends, true)?;
     let options = |name| ClearOptions {
         delete_schema: args.delete_schema,
         method: match args.method {
@@ -36,6 +37,7 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
         subset: args.objects.subset(),
         backup_to: backup_to.clone(),
         encrypt_to: encrypt_to.clone(),
+        is_append_only,
         inactive: inactive(args),
         with_new: args.with_new,
         block_writes: args.block_writes,

@@ -19,6 +19,8 @@ pub(super) struct Connected {
     pub is_default: bool,
     /// What a job records about the connection.
     pub reached: Reached,
+    /// The name of the profile in use.
+    pub profile: Option<String>,
     /// Names that the profile protects.
     pub protect: Vec<String>,
     /// Warnings for the user, one sentence fragment each.
@@ -55,6 +57,7 @@ fn connected(settings: Settings) -> Result<Connected> {
         connection: settings.connect()?,
         origin: settings.url.origin.to_string(),
         is_default: settings.url.origin == Origin::Default,
+        profile: settings.profile.map(|profile| profile.value),
         protect: settings.protect,
         warnings: settings.warnings,
     })
@@ -201,6 +204,12 @@ pub(super) fn journal_store(environment: &Environment) -> Result<StoreKind> {
 /// Every setting with its value and origin, without secrets.
 pub(super) fn show(invocation: &Invocation, environment: &Environment) -> Result<Vec<Vec<String>>> {
     let settings = settings(invocation, environment, Purpose::Read, None)?;
-    let rows = config::settings_rows(&settings, places(invocation, environment).ok().as_ref());
+    let mut rows = config::settings_rows(&settings, places(invocation, environment).ok().as_ref());
+    if let Some(name) = settings.profile.map(|profile| profile.value)
+        && config::profile::is_append_only(&name, environment)?
+    {
+        let origin = Origin::Profile(name).to_string();
+        rows.push(["append-only".to_owned(), "yes".to_owned(), origin]);
+    }
     Ok(rows.into_iter().map(Vec::from).collect())
 }

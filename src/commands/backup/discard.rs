@@ -1,10 +1,9 @@
 //! Removes a backup job together with its unfinished archive.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use crate::catalog::Reading;
-use crate::commands::backup::request::is_piped;
+use crate::catalog::{self, Reading};
+use crate::commands::backup::request::{is_append_only, is_piped, storage_of};
 use crate::commands::backup::{BASE, lease};
 use crate::commands::identity::check_address;
 use crate::commands::obligations;
@@ -16,15 +15,18 @@ use crate::error::Result;
 use crate::event::Event;
 use crate::journal::{JobFolder, State};
 use crate::model::CollectionName;
-use crate::storage::{self, Staging, hurried};
+use crate::storage::Staging;
 use crate::weaviate::Role;
 
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
 pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     let identity = &state.spec.identity;
-    let storage = storage::open(Path::new(&identity.target), &hurried())?;
+    let storage = storage_of(identity)?;
     if let Some(name) = ARCHIVE.of(state)? {
         Staging::of(&*storage, &name).discard()?;
+        if storage.is_append_only() {
+            catalog::abandon(&*storage, &name)?;
+        }
     }
     if let Some(base) = BASE.of(state)? {
         Reading::forget(&*storage, &base, &identity.key())?;
@@ -38,6 +40,9 @@ pub(super) fn discard_loudly(session: &Session, folder: JobFolder, state: &State
     discard(folder, state)?;
     let what = match ARCHIVE.is_in(state) {
         true if is_published(state) => " is deleted; its finished archive is kept",
+        true if is_append_only(&state.spec.identity) => {
+            " is deleted; `backups prune` deletes its unfinished archive"
+        }
         true => " and its unfinished archive are deleted",
         false => " is removed",
     };

@@ -130,5 +130,7 @@ pub(super) fn was_swept(storage: &dyn Storage, state: &State) -> Result<bool> {
         return Ok(false);
     };
     let lease = lease::key(&state.spec.identity.source, &state.job);
-    Ok(!storage.exists(&lease)? && !Staging::of(storage, &archive).is_unfinished()?)
+    // An append-only archive stays until a prune deletes it.
+    let is_kept = !storage.is_append_only() && Staging::of(storage, &archive).is_unfinished()?;
+    Ok(!is_kept && !storage.exists(&lease)?)
 }

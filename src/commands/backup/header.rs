@@ -225,6 +225,10 @@ impl Backup<'_> {
         if census.is_none() && self.lineage.is_version_2() {
             return Ok(());
         }
+        // The manifest publishes an append-only archive.
+        if self.request.is_append_only && self.lease.is_lost() {
+            return Err(self.lease.lost());
+        }
         self.check_base()?;
         let ending = self.ending(job, facts, census)?;
         let with_digest = self.sink_options().with_digest;

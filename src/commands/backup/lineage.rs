@@ -31,6 +31,8 @@ pub(super) struct Lineage {
     /// Why a base is written in the place of a differential.
     pub why_full: Option<String>,
     pub recipients: Option<Recipients>,
+    /// Version 1 writes its metadata and its manifest twice.
+    pub is_append_only: bool,
 }
 
 /// The local files of a job for an archive of version 2.0. They are deleted with the journal.
@@ -68,7 +70,10 @@ impl Lineage {
         (request, storage): (&BackupOptions, &Arc<dyn Storage>),
         origin: &Origin<'_>,
     ) -> Result<Self> {
-        let mut lineage = Lineage::default();
+        let mut lineage = Lineage {
+            is_append_only: request.is_append_only,
+            ..Lineage::default()
+        };
         if request.differential.is_none() && request.encrypt_to.is_none() {
             return Ok(lineage);
         }

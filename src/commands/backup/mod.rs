@@ -39,7 +39,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::pipe::Selection;
-use crate::storage::{self, Storage};
+use crate::storage::{self, Storage, Writing};
 use crate::weaviate::{Client, Role};
 pub(super) use discard::cancel;
 use discard::discard;
@@ -89,12 +89,11 @@ impl BackupOptions {
 
     /// The storage whose root is the destination.
     pub(super) fn storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
-        let policy = session.context().policy;
-        if self.is_group_readable {
-            storage::open_for_group(&self.destination, &policy)
-        } else {
-            storage::open(&self.destination, &policy)
-        }
+        let writing = Writing {
+            is_group_readable: self.is_group_readable,
+            is_append_only: self.is_append_only,
+        };
+        storage::open_for_backup(&self.destination, &session.context().policy, writing)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::archive::Options;
 use crate::archive::encryption::{ENDING, encrypt_for};
@@ -14,10 +15,13 @@ use crate::commands::verify::stage;
 use crate::error::Result;
 use crate::job::{Identity, JobKind};
 use crate::journal::State;
-use crate::storage::{self, Storage};
+use crate::storage::{self, Storage, Writing};
 
 /// The setting of an archive that the group may read.
 const READERS: &str = "readers";
+
+/// The setting of a backup that only creates objects.
+const DESTINATION: &str = "destination";
 
 /// The setting of a backup that blocks writes.
 const WRITES: &str = "writes";
@@ -36,7 +40,9 @@ const CLUSTER: &str = "cluster label";
 const COMMA: &str = ",";
 
 pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity> {
+    request.check_append_only()?;
     let destination = lookup::absolute(&request.destination)?;
+    let append_only = (DESTINATION.to_owned(), "append-only".to_owned());
     let group = (READERS.to_owned(), "group".to_owned());
     let readers = request.is_group_readable.then_some(group);
     let blocked = (WRITES.to_owned(), "blocked".to_owned());
@@ -52,6 +58,7 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
             .setting()
             .into_iter()
             .chain(readers)
+            .chain(request.is_append_only.then_some(append_only))
             .chain(request.delivery.as_ref().map(|_| piped))
             .chain(request.block_writes.map(|_| blocked))
             .chain(request.labels.settings())
@@ -67,6 +74,15 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
     Ok(request.subset.identify(identity))
 }
 
+/// The destination of a job, for work during which the user sees no progress.
+pub(super) fn storage_of(identity: &Identity) -> Result<Arc<dyn Storage>> {
+    let writing = Writing {
+        is_group_readable: identity.setting(READERS).is_some(),
+        is_append_only: is_append_only(identity),
+    };
+    storage::open_for_backup(Path::new(&identity.target), &storage::hurried(), writing)
+}
+
 /// Writes a hidden file beside the finished archive of a backup, as its report, and returns its path. `None` if the job
 /// has no such archive.
 pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Option<PathBuf>> {
@@ -78,12 +94,7 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
     let Some(name) = archive.and_then(Path::file_name).and_then(OsStr::to_str) else {
         return Ok(None);
     };
-    let destination = Path::new(&identity.target);
-    let storage = if identity.setting(READERS).is_some() {
-        storage::open_for_group(destination, &storage::hurried())?
-    } else {
-        storage::open(destination, &storage::hurried())?
-    };
+    let storage = storage_of(identity)?;
     // An archive for standard output is deleted at the end.
     if !storage.exists(name)? && !storage.is_folder(name)? {
         return Ok(None);
@@ -146,6 +157,10 @@ pub(in crate::commands) fn with_noted_wishes(
         *limit = limit_of(state)?;
     }
     Ok(())
+}
+
+pub(super) fn is_append_only(identity: &Identity) -> bool {
+    identity.setting(DESTINATION).is_some()
 }
 
 /// True if the job writes to a pipe.

@@ -14,7 +14,7 @@ use crate::commands::backups::runs::prune_runs;
 use crate::commands::backups::{Scope, kept, open};
 use crate::commands::session::Session;
 use crate::error::{IoContext as _, Result};
-use crate::storage::{Storage, is_locked};
+use crate::storage::{Storage, is_locked, old_revisions};
 
 /// What `backups prune` was asked for.
 #[derive(Clone, Debug)]
@@ -385,6 +385,11 @@ pub fn prune(
     {
         session.warn(&format!("the records of old runs are kept: {error}"));
     }
+    if outcome.is_ok()
+        && let Err(error) = remove_old_revisions(session, request, &*storage)
+    {
+        session.warn(&format!("old hidden files are kept: {error}"));
+    }
     match (outcome, pruned.deleted.len()) {
         (Ok(()), _) => Ok(pruned),
         (Err(error), 0) => Err(error.with_kept("no archive was deleted")),
@@ -392,6 +397,20 @@ pub fn prune(
             "all archives except {count} that were deleted before the error"
         ))),
     }
+}
+
+/// Deletes the leases, marks and other hidden files that runs at an append-only destination had to leave.
+fn remove_old_revisions(
+    session: &Session,
+    request: &PruneRequest,
+    storage: &dyn Storage,
+) -> Result<()> {
+    let old = old_revisions(&request.from, &session.context().policy)?;
+    let names = old.names()?;
+    let names: Vec<&String> = names.iter().collect();
+    let remove = |name: &String| session.stop.check().and_then(|()| old.remove(name));
+    let mut removed = in_parallel(storage, &names, remove).into_iter();
+    removed.try_for_each(|(_, outcome)| outcome)
 }
 
 /// The groups of which archives are gone that the plan keeps.

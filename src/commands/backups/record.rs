@@ -52,6 +52,10 @@ pub(in crate::commands) fn add(archive: &Archive) -> Result<()> {
         return Ok(());
     }
     let (new, (storage, _)) = (entry(archive), archive.place());
+    // Each backup would add a copy of the whole file. The next list adds the archive.
+    if storage.is_append_only() {
+        return Ok(());
+    }
     catalog::remember(&**storage, |entries: &mut Vec<Entry>| {
         entries.retain(|entry| entry.file != new.file);
         entries.push(new.clone());

@@ -126,13 +126,17 @@ fn backup_request(request: &ClearOptions, destination: &Path) -> Result<BackupOp
     };
     Ok(BackupOptions {
         // A single document is appended to, which object stores do not support.
-        format: if storage::is_remote(destination) || request.encrypt_to.is_some() {
+        format: if storage::is_remote(destination)
+            || request.encrypt_to.is_some()
+            || request.is_append_only
+        {
             Format::Jsonl
         } else {
             Format::Json
         },
         verify: true,
         encrypt_to: request.encrypt_to.clone(),
+        is_append_only: request.is_append_only,
         tenants: request.tenants.clone(),
         subset: Subset {
             // Objects that do not exist need not be deleted.

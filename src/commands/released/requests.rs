@@ -62,6 +62,7 @@ impl BackupRequest {
         BackupOptions {
             differential: None,
             encrypt_to: None,
+            is_append_only: false,
             collection: self.collection.clone(),
             group: self.group.clone(),
             destination: self.destination.clone(),

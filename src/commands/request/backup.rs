@@ -10,6 +10,7 @@ use crate::archive::Format;
 use crate::commands::pipes::Delivery;
 use crate::commands::source::Inactive;
 use crate::commands::subset::Subset;
+use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::model::CollectionName;
 
@@ -42,6 +43,9 @@ pub struct BackupOptions {
     pub subset: Subset,
     /// Whether the group of the archive's files may read them.
     pub is_group_readable: bool,
+    /// True to create each object at the destination once, and to replace and delete none. Needs a folder format.
+    #[serde(default)]
+    pub is_append_only: bool,
     /// What the user says about the archive.
     pub labels: Labels,
     /// Set to block writes while the collection is read.
@@ -102,6 +106,7 @@ impl BackupOptions {
             inactive: Inactive::Refuse,
             subset: Subset::default(),
             is_group_readable: false,
+            is_append_only: false,
             labels: Labels::default(),
             block_writes: None,
             delivery: None,
@@ -118,6 +123,27 @@ impl BackupOptions {
             || !self.tenants.is_empty()
             || self.subset.selects_objects()
             || !self.subset.properties.is_empty()
+    }
+
+    /// Refuses what needs to replace or delete something.
+    pub(crate) fn check_append_only(&self) -> Result<()> {
+        let (what, hint) = match self.format {
+            _ if !self.is_append_only => return Ok(()),
+            _ if self.delivery.is_some() => ("`-o -`", "pass a destination with --output"),
+            Format::Json => (
+                "format json, which is one growing file",
+                "leave --format out, or pass --format jsonl",
+            ),
+            _ if self.keep_last.is_some() => (
+                "--keep-last, which deletes archives",
+                "run `elysiactl backups prune` on another machine, with credentials that may delete",
+            ),
+            _ => return Ok(()),
+        };
+        let message = format!("--append-only, or `append_only` in the profile, excludes {what}");
+        Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was changed")
+            .with_hint(hint))
     }
 }
 

@@ -24,6 +24,9 @@ pub struct ClearOptions {
     pub subset: Subset,
     /// Where to back the collection up before anything is deleted.
     pub backup_to: Option<PathBuf>,
+    /// True if that backup may only create objects.
+    #[serde(default)]
+    pub is_append_only: bool,
     /// What happens to inactive tenants.
     pub inactive: ClearInactive,
     /// True to delete what is written after the plan, too. It is needed where the whole collection is deleted: by id, what
@@ -48,6 +51,7 @@ impl ClearOptions {
             tenants: Vec::new(),
             subset: Subset::default(),
             backup_to: None,
+            is_append_only: false,
             inactive: ClearInactive::Refuse,
             with_new: false,
             block_writes: false,

@@ -46,6 +46,34 @@ pub(super) async fn swap(
     }
 }
 
+/// Puts an object if there is none.
+pub(super) async fn create(
+    store: Arc<dyn ObjectStore>,
+    location: Path,
+    bytes: Bytes,
+) -> Outcome<Swapped> {
+    let payload = PutPayload::from(bytes.clone());
+    let written = store.put_opts(&location, payload, PutMode::Create.into());
+    let Err(cause) = written.await else {
+        return Ok(Swapped::Yes);
+    };
+    // A store may check the permission to replace an object before the condition.
+    let may_exist = |it: Reply| matches!(it.trouble(), Trouble::Denied | Trouble::Locked);
+    if !is_refusal(&cause) && !is_unsupported(&cause) && !Reply::of(&cause).is_some_and(may_exist) {
+        return Err(cause);
+    }
+    match value(&store, &location).await {
+        // Also after a write whose answer was lost.
+        Ok(Some((value, _))) if value == bytes => Ok(Swapped::Yes),
+        Ok(Some((value, _))) => Ok(Swapped::No(Some(value.to_vec()))),
+        Ok(None) if is_unsupported(&cause) => Ok(Swapped::Unsupported),
+        // Another write of the object is under way.
+        Ok(None) if is_refusal(&cause) => Err(super::not_shown_yet()),
+        Ok(None) => Err(cause),
+        Err(unread) => Err(unread),
+    }
+}
+
 async fn value(
     store: &Arc<dyn ObjectStore>,
     location: &Path,

@@ -32,7 +32,7 @@ use self::meaning::{Action, found};
 use self::reply::Reply;
 use self::requests::Requests;
 use self::transport::Lock;
-use super::{AppendFile, Handle, Storage, Swapped, Written, too_long};
+use super::{AppendFile, Durable, Handle, Storage, Swapped, Written, too_long};
 use crate::error::{Error, Kind, Result};
 use crate::retry::Policy;
 use crate::sync::Mutex;
@@ -197,6 +197,24 @@ impl Storage for Remote {
         Ok(())
     }
 
+    fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
+        if *self.has_conditions.lock() != Some(false) {
+            let content = Bytes::copy_from_slice(bytes);
+            let created = self.ask(Action::Write, key, move |store, location| {
+                conditions::create(store, location, content.clone())
+            })?;
+            match created {
+                Swapped::Yes => {
+                    self.written.lock().insert(hash(key));
+                    return Ok(true);
+                }
+                Swapped::No(_) => return Ok(false),
+                Swapped::Unsupported => *self.has_conditions.lock() = Some(false),
+            }
+        }
+        self.put(key, bytes).map(|()| true)
+    }
+
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
         if !self.has_conditions()? {
             return Ok(Swapped::Unsupported);
@@ -337,15 +355,6 @@ impl Storage for Remote {
             "" => PathBuf::from(self.client.address.to_string()),
             key => PathBuf::from(format!("{}/{key}", self.client.address)),
         }
-    }
-}
-
-/// An object is durable as soon as the store has confirmed it.
-struct Durable;
-
-impl Written for Durable {
-    fn sync(&self) -> Result<()> {
-        Ok(())
     }
 }
 

@@ -70,13 +70,13 @@ impl Layout for Folder {
         header: &Header,
         receipts: &[&Receipt],
     ) -> Result<Box<dyn UnitWriter>> {
-        check_written(at, self.0.folder(), &frames(receipts, &*self.0))?;
+        check_written(at, self.0.folder(), &frames(at, receipts, &*self.0))?;
         Ok(Box::new(Parts::new(at, header, &self.0)))
     }
 
     fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
         let (format, folder) = (&*self.0, self.0.folder());
-        let mut frames = frames(end.receipts, format);
+        let mut frames = frames(at, end.receipts, format);
         check_written(at, folder, &frames)?;
         if frames.is_empty() && header.contents == Contents::Full {
             frames.push(put_empty(at, header, format)?);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::part_format::PartFormat;
 use crate::archive::header::Header;
 use crate::archive::layout::{Encoder, Location, Placed, UnitWriter};
-use crate::archive::trailer::{Frame, Hex};
+use crate::archive::trailer::{Frame, Hex, hex};
 use crate::error::{Error, Kind, Result};
 use crate::job::{LaneId, Receipt};
 use crate::storage::Written;
@@ -37,17 +37,19 @@ impl UnitWriter for Parts {
     }
 
     fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed> {
-        let length = stored.len() as u64;
+        let (length, hash) = (stored.len() as u64, *blake3::hash(stored).as_bytes());
         if length > 0 {
             self.at.check_space(length)?;
-            let key = self.at.within(&path(&*self.format, lane, seq));
+            let key = self
+                .at
+                .within(&path(&self.at, &*self.format, (lane, seq), &hash));
             let written = self.at.storage.write(&key, stored)?;
             self.unsynced.lock().push(written);
         }
         Ok(Placed {
             place: None,
             length,
-            hash: *blake3::hash(stored).as_bytes(),
+            hash,
         })
     }
 
@@ -62,18 +64,32 @@ impl UnitWriter for Parts {
     }
 }
 
-/// The path of a part within its archive.
-fn path(format: &dyn PartFormat, lane: LaneId, seq: u64) -> String {
+/// The path of a part within its archive. Where a repeated batch cannot replace its part, the checksum tells them apart.
+fn path(
+    at: &Location,
+    format: &dyn PartFormat,
+    (lane, seq): (LaneId, u64),
+    hash: &[u8; 32],
+) -> String {
     let (folder, extension) = (format.folder(), format.extension());
-    format!("{folder}/part-{lane:05}-{seq:08}{extension}")
+    let mut stem = format!("{folder}/part-{lane:05}-{seq:08}");
+    if at.storage.is_append_only() {
+        stem = format!("{stem}-{}", &hex(hash)[..16]);
+    }
+    stem + &extension
 }
 
 /// The parts of `receipts`, by lane and sequence.
-pub(super) fn frames(receipts: &[&Receipt], format: &dyn PartFormat) -> Vec<Frame> {
+pub(super) fn frames(at: &Location, receipts: &[&Receipt], format: &dyn PartFormat) -> Vec<Frame> {
     let has_objects = |receipt: &&&Receipt| receipt.count > 0;
     let mut parts: Vec<&&Receipt> = receipts.iter().filter(has_objects).collect();
     parts.sort_by_key(|receipt| (receipt.lane, receipt.seq));
-    let frame = |receipt: &&&Receipt| Frame::of(receipt, path(format, receipt.lane, receipt.seq));
+    let frame = |receipt: &&&Receipt| {
+        Frame::of(
+            receipt,
+            path(at, format, (receipt.lane, receipt.seq), &receipt.hash),
+        )
+    };
     parts.iter().map(frame).collect()
 }
 
@@ -108,8 +124,11 @@ pub(super) fn can_be_part(path: &str) -> bool {
     name.starts_with("part-") || is_data && !name.starts_with('.')
 }
 
-/// Removes all files except those of `frames`.
+/// Removes all files except those of `frames`, where that is allowed.
 pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
+    if at.storage.is_append_only() {
+        return Ok(());
+    }
     for path in listed(at, folder)?.into_keys() {
         if !frames.iter().any(|frame| frame.path == path) {
             at.storage.remove(&at.within(&path))?;
@@ -120,9 +139,10 @@ pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> 
 
 /// Writes a part without objects, so that other programs find a part in every folder.
 pub(super) fn put_empty(at: &Location, header: &Header, format: &dyn PartFormat) -> Result<Frame> {
-    let path = path(format, 0, 0);
     let mut encoder = format.encoder(header, 0)?;
     let bytes = encoder.finish()?;
+    let hash = *blake3::hash(bytes).as_bytes();
+    let path = path(at, format, (0, 0), &hash);
     at.storage.put(&at.within(&path), bytes)?;
     Ok(Frame {
         path,
@@ -131,6 +151,6 @@ pub(super) fn put_empty(at: &Location, header: &Header, format: &dyn PartFormat)
         count: 0,
         first: None,
         last: None,
-        blake3: Hex(*blake3::hash(bytes).as_bytes()),
+        blake3: Hex(hash),
     })
 }

@@ -10,8 +10,10 @@ use std::time::Instant;
 use jiff::SignedDuration;
 
 use crate::archive::short_name;
+use crate::catalog;
 use crate::commands::backup::lease::note::{Note, now, read};
 use crate::commands::backup::{Session, complete_if_killed};
+use crate::commands::backups::listing::in_parallel;
 use crate::commands::session::notes::ARCHIVE;
 use crate::error::{Error, Kind, Result};
 use crate::journal::Listed;
@@ -150,11 +152,16 @@ impl LeaseRequest<'_> {
     fn leases(&self) -> Result<Vec<(String, Note)>> {
         let start = format!(".{}.", short_name(self.collection.as_str()));
         let mut found = Vec::new();
-        for (key, _) in self.storage.list("")? {
-            if !key.starts_with(&start) || !key.ends_with(".lease") {
-                continue;
-            }
-            match read(&**self.storage, &key)? {
+        let listed = self.storage.list("")?;
+        let keys = listed.iter().map(|(key, _)| key);
+        let keys: Vec<&String> = keys
+            .filter(|key| key.starts_with(&start) && key.ends_with(".lease"))
+            .collect();
+        // An append-only destination lists the leases of all backups since the last prune.
+        let storage = &**self.storage;
+        for (place, text) in in_parallel(storage, &keys, |key| read(storage, key)) {
+            let key = keys[place].clone();
+            match text? {
                 None => {}
                 Some(text) => match Note::parse(&text) {
                     Some(note) => found.push((key, note)),
@@ -171,19 +178,30 @@ impl LeaseRequest<'_> {
     /// Deletes the archive first: after a crash in between, the lease still leads to it.
     fn sweep(&self, key: &str, note: &Note, jobs: &[Listed]) -> Result<()> {
         let archive = note.archive.as_deref();
-        let staging = archive.map(|name| Staging::of(&**self.storage, name));
-        if let Some(staging) = staging.filter(|staging| staging.is_unfinished().unwrap_or(true)) {
+        if let Some(name) = archive.filter(|name| self.is_unfinished(name, note)) {
             if is_owned(jobs, archive) {
                 return Ok(());
             }
+            let (storage, staging) = (&**self.storage, Staging::of(&**self.storage, name));
+            let path = storage.path(&if note.is_append_only {
+                name.to_owned()
+            } else {
+                staging.key()
+            });
             if note.can_be_resumed(now()) {
-                self.say_kept(&staging, note);
+                self.say_kept(&path, note);
                 return Ok(());
             }
-            staging.discard()?;
+            let fate = if note.is_append_only || storage.is_append_only() {
+                catalog::abandon(storage, name)?;
+                "left to `backups prune`"
+            } else {
+                staging.discard()?;
+                "deleted"
+            };
             self.session.warn(&format!(
-                "the unfinished archive `{}` is deleted: {} stopped writing it (last active at {})",
-                self.storage.path(&staging.key()).display(),
+                "the unfinished archive `{}` is {fate}: {} stopped writing it (last active at {})",
+                path.display(),
                 note.who(),
                 note.heartbeat,
             ));
@@ -191,12 +209,22 @@ impl LeaseRequest<'_> {
         self.storage.remove(key)
     }
 
-    fn say_kept(&self, staging: &Staging<'_>, note: &Note) {
+    fn is_unfinished(&self, archive: &str, note: &Note) -> bool {
+        let staging = Staging::of(&**self.storage, archive);
+        let found = if note.is_append_only {
+            staging.lacks_manifest()
+        } else {
+            staging.is_unfinished()
+        };
+        found.unwrap_or(true)
+    }
+
+    fn say_kept(&self, archive: &Path, note: &Note) {
         let jobs = note.folder.as_deref().and_then(Path::parent);
         let state = jobs.and_then(Path::parent).unwrap_or(Path::new(""));
         self.session.warn(&format!(
             "the unfinished archive `{}` of job {} is kept; to continue that job, run `elysiactl jobs resume {} --state-dir {}`",
-            self.storage.path(&staging.key()).display(),
+            archive.display(),
             note.job,
             note.job,
             state.display(),

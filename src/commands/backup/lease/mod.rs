@@ -70,7 +70,8 @@ impl Lease {
     ) -> Result<Lease> {
         let folder = std::path::absolute(session.state.folder(job))
             .doing(|| "cannot find the state directory".to_owned())?;
-        let own = Note::of_this_process(collection, (job, folder), archive.cloned());
+        let mut own = Note::of_this_process(collection, (job, folder), archive.cloned());
+        own.is_append_only = storage.is_append_only();
         let stored = Arc::new(StoredNote {
             storage: storage.clone(),
             key: key(collection.as_str(), job),

@@ -43,6 +43,9 @@ pub(super) struct Note {
     /// True while the run checks whether another one has started at the same time.
     #[serde(default)]
     pub is_claiming: bool,
+    /// True if nothing but the missing manifest shows that the archive is unfinished.
+    #[serde(default)]
+    pub is_append_only: bool,
 }
 
 impl Note {
@@ -64,6 +67,7 @@ impl Note {
             heartbeat: now(),
             is_at_work: true,
             is_claiming: true,
+            is_append_only: false,
         }
     }
 
@@ -156,6 +160,7 @@ pub(super) mod tests {
             heartbeat: Timestamp::UNIX_EPOCH,
             is_at_work: true,
             is_claiming: false,
+            is_append_only: false,
         }
     }
 

@@ -18,6 +18,10 @@ impl LeaseRequest<'_> {
     /// The names of the collection's unfinished archives.
     pub(super) fn unfinished(&self) -> Result<Vec<String>> {
         let storage = &**self.storage;
+        // There, archives that wait for a prune look the same.
+        if storage.is_append_only() {
+            return Ok(Vec::new());
+        }
         // An archive in the catalogue was finished once. There may be thousands, and each would take a request.
         let finished: BTreeSet<String> = catalog::cached(storage)?
             .into_iter()

@@ -1,4 +1,4 @@
-//! Writes a folder of version 2.0. Except for a repeated part, no file is ever written with other bytes than before.
+//! Writes a folder of version 2.0. Except for a repeated part where objects can be replaced, no file is ever written with other bytes than before.
 
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ impl Version2 {
         end: &End<'_>,
     ) -> Result<Vec<Frame>> {
         let format = &*self.parts.0;
-        let mut parts = frames(end.receipts, format);
+        let mut parts = frames(files.at, end.receipts, format);
         check_written(files.at, format.folder(), &parts)?;
         files.all.extend(parts.iter().cloned());
         if parts.is_empty() && header.contents == Contents::Full {

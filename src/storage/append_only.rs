@@ -1,0 +1,222 @@
+//! Destinations where objects are created once, and neither replaced nor deleted.
+//!
+//! The first backup with `--append-only` marks its destination. From then on every run, with or without the flag, keeps the
+//! hidden files beside the archives as [`Revisions`]. Leases, readers and marks therefore work as anywhere else, except that a
+//! listing still shows a removed file. The files of archives are protected only in a run with the flag, because a prune must
+//! delete them.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use super::revisions::Revisions;
+use super::staging::is_staged;
+use super::{AppendFile, Durable, Handle, Storage, Swapped, Written};
+use crate::error::{Error, Kind, Result};
+use crate::sync::Mutex;
+
+const MARK: &str = ".append-only";
+
+const WHY: &[u8] =
+    b"Backups only create objects here. Later contents of the hidden files are in .revisions.\n";
+
+/// Wraps the storage of any destination.
+pub(super) struct AppendAware {
+    inner: Arc<dyn Storage>,
+    /// True if this run may only create objects.
+    is_append_only: bool,
+    /// Whether the destination has the mark, once that is known.
+    is_marked: Mutex<Option<bool>>,
+}
+
+impl AppendAware {
+    pub fn new(inner: Arc<dyn Storage>, is_append_only: bool) -> Self {
+        AppendAware {
+            inner,
+            is_append_only,
+            is_marked: Mutex::new(is_append_only.then_some(true)),
+        }
+    }
+
+    /// `None` if `key` is a plain object.
+    fn revisions<'a>(&'a self, key: &'a str) -> Result<Option<Revisions<'a>>> {
+        if !key.starts_with('.') || is_staged(key) {
+            return Ok(None);
+        }
+        let storage = &*self.inner;
+        let known = *self.is_marked.lock();
+        let is_marked = known.map_or_else(|| storage.exists(MARK), Ok)?;
+        *self.is_marked.lock() = Some(is_marked);
+        Ok(is_marked.then_some(Revisions { storage, key }))
+    }
+
+    fn read_present<T>(&self, key: &str, read: impl Fn(&str) -> Result<T>) -> Result<T> {
+        let Some(revisions) = self.revisions(key)? else {
+            return read(key);
+        };
+        revisions.present(read)?.1.ok_or_else(|| {
+            let message = format!("cannot read `{}`: not found", self.path(key).display());
+            Error::new(Kind::NotFound, message)
+        })
+    }
+
+    /// The storage for a change that no run with the flag makes.
+    fn changing(&self, key: &str) -> Result<&dyn Storage> {
+        if self.is_append_only {
+            return Err(self.unchangeable(key));
+        }
+        Ok(&*self.inner)
+    }
+
+    fn unchangeable(&self, key: &str) -> Error {
+        let message = format!(
+            "`{}` already exists, and --append-only neither replaces nor deletes it",
+            self.path(key).display()
+        );
+        Error::new(Kind::Mismatch, message).with_hint("start over with --restart")
+    }
+}
+
+impl Storage for AppendAware {
+    fn is_append_only(&self) -> bool {
+        self.is_append_only
+    }
+
+    fn make_folder(&self, key: &str) -> Result<()> {
+        self.inner.make_folder(key)
+    }
+
+    fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
+        if let Some(revisions) = self.revisions(key)? {
+            return revisions.change(Some(bytes), |_| true).map(drop);
+        }
+        if !self.is_append_only {
+            return self.inner.put(key, bytes);
+        }
+        // Looks first, because some stores ignore the condition of a write.
+        let is_stored = match self.inner.read_whole(key, bytes.len() as u64) {
+            Err(error) if error.kind() == Kind::NotFound => self.inner.create(key, bytes)?,
+            Err(error) if error.kind() == Kind::Difference => false,
+            present => present? == bytes,
+        };
+        is_stored
+            .then_some(())
+            .ok_or_else(|| self.unchangeable(key))
+    }
+
+    fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
+        match self.revisions(key)? {
+            Some(_) => Ok(self.swap(key, None, bytes)? == Swapped::Yes),
+            None => self.inner.create(key, bytes),
+        }
+    }
+
+    fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
+        match self.revisions(key)? {
+            Some(revisions) => revisions.change(Some(to), |present| present == from),
+            None => self.changing(key)?.swap(key, from, to),
+        }
+    }
+
+    fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
+        if self.is_append_only || self.revisions(key)?.is_some() {
+            self.put(key, bytes)?;
+            return Ok(Box::new(Durable));
+        }
+        self.inner.write(key, bytes)
+    }
+
+    fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
+        self.changing(key)?.append_file(key)
+    }
+
+    fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
+        self.read_present(key, |key| self.inner.read(key))
+    }
+
+    fn read_whole(&self, key: &str, limit: u64) -> Result<Vec<u8>> {
+        self.read_present(key, |key| self.inner.read_whole(key, limit))
+    }
+
+    fn exists(&self, key: &str) -> Result<bool> {
+        match self.revisions(key)? {
+            Some(revisions) => revisions.exists(),
+            None => self.inner.exists(key),
+        }
+    }
+
+    fn is_folder(&self, key: &str) -> Result<bool> {
+        self.inner.is_folder(key)
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
+        self.inner.list(folder)
+    }
+
+    fn can_rename(&self) -> bool {
+        !self.is_append_only && self.inner.can_rename()
+    }
+
+    fn rename(&self, from: &str, to: &str) -> Result<()> {
+        self.changing(from)?.rename(from, to)
+    }
+
+    fn replace(&self, from: &str, to: &str) -> Result<()> {
+        self.changing(to)?.replace(from, to)
+    }
+
+    fn remove(&self, key: &str) -> Result<()> {
+        let Some(revisions) = self.revisions(key)? else {
+            return self.changing(key)?.remove(key);
+        };
+        if self.inner.is_folder(key)? {
+            for (name, _) in self.inner.list(key)? {
+                self.remove(&format!("{key}/{name}"))?;
+            }
+        } else if revisions.exists()? {
+            revisions.change(None, |_| true)?;
+        }
+        Ok(())
+    }
+
+    fn locked_until(&self, key: &str) -> Result<Option<Timestamp>> {
+        self.inner.locked_until(key)
+    }
+
+    fn remove_empty(&self, folder: &str) -> Result<()> {
+        if self.is_append_only {
+            return Ok(());
+        }
+        self.inner.remove_empty(folder)
+    }
+
+    fn sync_folder(&self, key: &str) -> Result<()> {
+        self.inner.sync_folder(key)
+    }
+
+    /// A run with the flag could not remove a test file, so it writes the mark instead.
+    fn check_writable(&self) -> Result<Option<String>> {
+        if !self.is_append_only {
+            return self.inner.check_writable();
+        }
+        self.inner.check_permitted()?;
+        if !self.inner.exists(MARK)? {
+            self.inner.make_folder("")?;
+            self.inner.create(MARK, WHY)?;
+        }
+        Ok(None)
+    }
+
+    fn check_permitted(&self) -> Result<()> {
+        self.inner.check_permitted()
+    }
+
+    fn free_bytes(&self) -> Result<u64> {
+        self.inner.free_bytes()
+    }
+
+    fn path(&self, key: &str) -> PathBuf {
+        self.inner.path(key)
+    }
+}

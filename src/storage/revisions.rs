@@ -1,0 +1,161 @@
+//! Small files that change and disappear at a destination where objects can only be created.
+//!
+//! The first content of the file `KEY` is the object `KEY`. Each later one is an object `.revisions/KEY/NUMBER.rev`, and
+//! the highest number counts. An empty revision says that the file is removed. Only one run can create a number, so a
+//! change is also a conditional write.
+
+use std::sync::Arc;
+
+use super::{Storage, Swapped, is_locked};
+use crate::error::{Error, Kind, Result};
+
+const FOLDER: &str = ".revisions";
+const ENDING: &str = ".rev";
+
+/// No file beside the archives is longer.
+const LONGEST: u64 = 256 << 20;
+
+/// How often a file is looked at again because another run has changed it.
+const TRIES: u32 = 20;
+
+/// All contents that the file `key` has had.
+pub(super) struct Revisions<'a> {
+    pub storage: &'a dyn Storage,
+    pub key: &'a str,
+}
+
+#[derive(Clone, Copy)]
+struct Revision {
+    number: u64,
+    is_removal: bool,
+}
+
+impl Revisions<'_> {
+    fn key_of(&self, number: u64) -> String {
+        match number {
+            0 => self.key.to_owned(),
+            number => format!("{FOLDER}/{}/{number:08}{ENDING}", self.key),
+        }
+    }
+
+    /// The revisions after the first content, oldest first.
+    fn later(&self) -> Result<Vec<Revision>> {
+        let files = self.storage.list(&format!("{FOLDER}/{}", self.key))?;
+        let revision = |(name, length): (String, u64)| {
+            let number: u32 = name.strip_suffix(ENDING)?.parse().ok()?;
+            (number > 0).then_some(Revision {
+                number: number.into(),
+                is_removal: length == 0,
+            })
+        };
+        let mut found: Vec<Revision> = files.into_iter().filter_map(revision).collect();
+        found.sort_by_key(|revision| revision.number);
+        Ok(found)
+    }
+
+    pub fn exists(&self) -> Result<bool> {
+        match self.later()?.last() {
+            Some(last) => Ok(!last.is_removal),
+            None => self.storage.exists(self.key),
+        }
+    }
+
+    /// The number of the next revision, and what `read` returns for the present one, if the file exists.
+    pub fn present<T>(&self, read: impl Fn(&str) -> Result<T>) -> Result<(u64, Option<T>)> {
+        for _ in 0..TRIES {
+            let number = match self.later()?.last() {
+                Some(last) if last.is_removal => return Ok((last.number + 1, None)),
+                last => last.map_or(0, |last| last.number),
+            };
+            match read(&self.key_of(number)) {
+                Err(error) if error.kind() == Kind::NotFound && number == 0 => {
+                    return Ok((0, None));
+                }
+                // It was superseded, and a prune has deleted it.
+                Err(error) if error.kind() == Kind::NotFound => {}
+                content => return Ok((number + 1, Some(content?))),
+            }
+        }
+        Err(self.busy())
+    }
+
+    /// Gives the file the content `to`, or removes it, if `is_wanted` says so of its present content.
+    pub fn change(
+        &self,
+        to: Option<&[u8]>,
+        is_wanted: impl Fn(Option<&[u8]>) -> bool,
+    ) -> Result<Swapped> {
+        for _ in 0..TRIES {
+            let (next, present) = self.present(|key| self.storage.read_whole(key, LONGEST))?;
+            if present.as_deref() == to {
+                return Ok(Swapped::Yes);
+            }
+            if !is_wanted(present.as_deref()) {
+                return Ok(Swapped::No(present));
+            }
+            let bytes = to.unwrap_or_default();
+            if next > 0 {
+                self.storage
+                    .make_folder(&format!("{FOLDER}/{}", self.key))?;
+            }
+            if !self.storage.create(&self.key_of(next), bytes)? {
+                continue;
+            }
+            // Listings show a file by its first object, which a prune may have deleted.
+            if next > 0 && present.is_none() && !self.storage.exists(self.key)? {
+                self.storage.create(self.key, bytes)?;
+            }
+            return Ok(Swapped::Yes);
+        }
+        Err(self.busy())
+    }
+
+    fn busy(&self) -> Error {
+        let path = self.storage.path(self.key);
+        Error::transient(format!("other runs keep changing `{}`", path.display()))
+    }
+
+    /// Deletes superseded revisions, and all objects of a removed file. The revision that says so goes last.
+    fn compact(&self) -> Result<()> {
+        let later = self.later()?;
+        let Some((last, earlier)) = later.split_last() else {
+            return Ok(());
+        };
+        let earlier = earlier.iter().map(|revision| revision.number);
+        let rest = [0, last.number].into_iter().filter(|_| last.is_removal);
+        let mut numbers = earlier.chain(rest);
+        numbers.try_for_each(|number| self.storage.remove(&self.key_of(number)))
+    }
+}
+
+/// The revisions at a destination that no longer count, for a prune that may delete them.
+pub(crate) struct OldRevisions(pub(super) Arc<dyn Storage>);
+
+impl OldRevisions {
+    /// The files and folders at the destination that have revisions.
+    pub fn names(&self) -> Result<Vec<String>> {
+        let entries = self.0.list(FOLDER)?.into_iter();
+        Ok(entries.map(|(name, _)| name).collect())
+    }
+
+    /// Deletes those of a file, or of all files in a folder. What is still locked stays for a later prune.
+    pub fn remove(&self, key: &str) -> Result<()> {
+        let (storage, folder) = (&*self.0, format!("{FOLDER}/{key}"));
+        match (Revisions { storage, key }).compact() {
+            Err(error) if is_locked(&error) => return Ok(()),
+            compacted => compacted?,
+        }
+        let entries = storage.list(&folder)?;
+        let mut below = entries.iter().filter(|(name, _)| !name.ends_with(ENDING));
+        below.try_for_each(|(name, _)| self.remove(&format!("{key}/{name}")))?;
+        // Only a local destination keeps empty folders.
+        if storage.can_rename() {
+            for folder in [folder.as_str(), key] {
+                if storage.is_folder(folder)? {
+                    storage.remove_empty(folder)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
