@@ -13,7 +13,7 @@ use super::features::Outline;
 use super::formats;
 use super::header::Header;
 use super::layout::folder::version_2::{BaseIndex, Envelope};
-use super::layout::foreign::{Foreign, Reading, Told};
+use super::layout::foreign::{ColumnPlan, Foreign, Reading, Told};
 use super::layout::{Found, Layout, Location, Units};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
@@ -115,8 +115,8 @@ impl Archive {
         Ok(archive)
     }
 
-    /// What becomes of each column of a file of another program, one line each.
-    pub(crate) fn columns(&self) -> &[String] {
+    /// What becomes of each column of a file of another program.
+    pub(crate) fn columns(&self) -> Option<&ColumnPlan> {
         self.0.units.columns()
     }
 

@@ -56,7 +56,7 @@ impl Subset {
         (!self.properties.is_empty()).then(|| names.collect())
     }
 
-    fn check_properties(&self, definition: &Definition) -> Result<()> {
+    pub(super) fn check_properties(&self, definition: &Definition) -> Result<()> {
         let there = definition.properties()?;
         let names = || there.iter().map(|property| property.name.as_str());
         let is_missing = |name: &&String| !names().any(|there| there == name.as_str());

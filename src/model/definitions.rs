@@ -45,6 +45,11 @@ impl Definition {
         }
     }
 
+    /// Refuses a property whose `dataType` is a text instead of a list.
+    pub(crate) fn check_type_lists(&self) -> Result<()> {
+        check_type_lists(&self.value()?["properties"])
+    }
+
     fn of(value: &Value) -> Result<Self> {
         let mut members = value.as_object().cloned().ok_or_else(no_class)?;
         if !members.contains_key("class")
@@ -55,6 +60,20 @@ impl Definition {
         let definition = Definition::parse(Value::Object(members).to_string())?;
         definition.name().map(|_| definition)
     }
+}
+
+fn check_type_lists(properties: &Value) -> Result<()> {
+    for property in properties.as_array().into_iter().flatten() {
+        let data_type = &property["dataType"];
+        if data_type.is_string() {
+            let name = property["name"].as_str().unwrap_or_default();
+            let message = format!("in the definition, the `dataType` of `{name}` is not a list");
+            return Err(Error::new(Kind::Incompatible, message)
+                .with_hint(format!("write \"dataType\": [{data_type}]")));
+        }
+        check_type_lists(&property["nestedProperties"])?;
+    }
+    Ok(())
 }
 
 fn by_name(members: &Map<String, Value>) -> Result<Vec<Definition>> {

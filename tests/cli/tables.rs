@@ -904,3 +904,228 @@ fn a_backup_of_the_server_itself_is_named() {
         says(&ended, "a backup of the server itself");
     }
 }
+
+#[test]
+fn dates_are_spelled_as_the_server_returns_them() {
+    let date = |name: &str, kind: &str| json!({"name": name, "dataType": [kind]});
+    let nested =
+        json!({"name": "o", "dataType": ["object"], "nestedProperties": [date("at", "date")]});
+    let definition =
+        json!({"class": "T", "properties": [date("at", "date"), date("all", "date[]"), nested]});
+    let properties = |end: &str| {
+        let at = format!("2024-03-05T10:30:{end}");
+        json!({"at": at, "all": [at], "o": {"at": at}})
+    };
+    for (given, stored) in [
+        ("00.000Z", "00Z"),
+        ("10.120000-00:00", "10.12Z"),
+        ("20.50+01:00", "20.5+01:00"),
+    ] {
+        let objects = json!([{"id": ID, "properties": properties(given)}]);
+        let document = json!({"schema": definition, "objects": objects});
+        for (file, flags) in [
+            (objects, "--schema t.json --verify"),
+            (document, "--verify"),
+        ] {
+            let world = world(&[]);
+            write(&world, "t.json", definition.to_string());
+            write(&world, "a.json", file.to_string());
+            world.run(&format!("col restore ./a.json {flags}")).with(0);
+            assert_eq!(arrived(&world), [properties(stored)], "{flags}");
+        }
+    }
+}
+
+#[test]
+fn what_is_left_out_or_made_up_is_named() {
+    let page = |next: &str| {
+        format!(
+            r#"{{"result":{{"points":[{{"id":"@","payload":{{"title":"a"}}}}],"next_page_offset":{next}}}}}"#
+        )
+    };
+    let (first, last) = (page("3"), page("null"));
+    for (name, text, flags, code, words) in [
+        (
+            "a.json",
+            first.as_str(),
+            "--properties-from payload --name T",
+            3,
+            "one page of a longer reply",
+        ),
+        (
+            "a.json",
+            last.as_str(),
+            "--properties-from payload --name T",
+            0,
+            "1 object",
+        ),
+        (
+            "a.csv",
+            ",title\n0,a\n1,b",
+            "--derive-ids",
+            0,
+            "it numbers the rows",
+        ),
+        (
+            "a.csv",
+            ",title\n0,a\n7,b",
+            "--derive-ids",
+            3,
+            "may hold keys",
+        ),
+        ("a.csv", ",id\n7,@", "", 0, "may hold keys"),
+        (
+            "a.csv",
+            ",title\n7,a",
+            "--derive-ids --column =n",
+            0,
+            "1 object",
+        ),
+        ("a.tsv", "id\ttitle\n@\t\\N", "", 0, "stored as they stand"),
+        (
+            "a.csv",
+            "id,title\n1,a\n,b",
+            "--derive-ids",
+            0,
+            "empty in 1 object, first in line 3",
+        ),
+        ("a.csv", "id,title\n@,a", "--property titel", 10, "`title`"),
+        ("a.csv", "id,tenant\n@,a", "", 14, "--schema-patch <FILE>"),
+        (
+            "a.csv",
+            "id,Air Date\n@,a",
+            "",
+            14,
+            "--column 'Air Date'= leaves it out",
+        ),
+    ] {
+        let world = world(&[("title", "text"), ("n", "int")]);
+        let ended = restore(&world, name, text.replace('@', ID), flags);
+        says(&ended, words);
+        assert_eq!(ended.code, Some(code), "{text}: {ended:#?}");
+    }
+    let world = world(&[]);
+    write(
+        &world,
+        "t.json",
+        r#"{"class":"T","properties":[{"name":"title","dataType":"text"}]}"#,
+    );
+    let ended = restore(&world, "a.csv", format!("id,title\n{ID},a"), "");
+    says(&ended.with(14), r#"write "dataType": ["text"]"#);
+}
+
+#[test]
+fn no_rows_of_a_folder_are_passed_over_in_silence() {
+    let world = world(&[("n", "int")]);
+    std::fs::create_dir_all(world.path().join("all/n=2")).unwrap();
+    let table = |letter: &str| format!("id\n{}", ID.replace('a', letter));
+    write(&world, "all/n=2/a.csv", table("a"));
+    write(&world, "all/n=2/_b.csv", table("b"));
+    write(&world, "all/n=2/_SUCCESS", "");
+    write(&world, "all/n=2/README", "Two tables.");
+    std::fs::copy(world.at("t.json"), world.path().join("all/n=2/t.json")).unwrap();
+    says(
+        &world.run("col restore ./all --schema t.json").with(14),
+        "a partitioned table",
+    );
+    let ended = world.run("col restore ./all/n=2 --schema t.json").with(0);
+    says(&ended, "`n=2` in the path is not restored");
+    assert_eq!(arrived(&world).len(), 2);
+    write(&world, "all/n=2/part-3", table("c"));
+    write(&world, "all/n=2/d.json", json!([{"id": ID}]).to_string());
+    let ended = world
+        .run("col restore ./all/n=2 --schema t.json --name U")
+        .with(3);
+    for words in ["not restored: the rows of", "`part-3`", "`d.json`"] {
+        says(&ended, words);
+    }
+}
+
+#[test]
+fn an_index_that_only_the_metadata_of_parquet_has_is_read() {
+    let file = |name: &str| {
+        let titles: ArrayRef = Arc::new(StringArray::from(vec!["a", "b"]));
+        let ids: ArrayRef = Arc::new(StringArray::from(vec![ID.to_owned(), ID.replace('a', "b")]));
+        let batch = RecordBatch::try_from_iter([("id", ids), ("title", titles)]).unwrap();
+        let mut writer = ArrowWriter::try_new(Vec::new(), batch.schema(), None).unwrap();
+        let index = json!({"kind": "range", "name": name, "start": 1001, "stop": 1005, "step": 3});
+        let note = json!({"index_columns": [index]}).to_string();
+        writer.append_key_value_metadata(parquet::file::metadata::KeyValue::new(
+            "pandas".to_owned(),
+            note,
+        ));
+        writer.write(&batch).unwrap();
+        writer.into_inner().unwrap()
+    };
+    let world = world(&[("title", "text"), ("n", "int")]);
+    restore(&world, "a.parquet", file("n"), "").with(0);
+    assert_eq!(
+        arrived(&world),
+        [
+            json!({"title": "a", "n": 1001}),
+            json!({"title": "b", "n": 1004})
+        ]
+    );
+    let ended = restore(&world, "b.parquet", file("sku"), "--name U").with(0);
+    says(
+        &ended,
+        "`sku` is left out, although it may hold keys, such as 1001",
+    );
+}
+
+#[test]
+fn a_merge_says_what_a_table_with_fewer_columns_erases() {
+    let world = world(&[("title", "text"), ("n", "int")]);
+    restore(
+        &world,
+        "a.csv",
+        format!("id,title,n,vector\n{ID},a,1,[1 2]"),
+        "",
+    )
+    .with(0);
+    write(&world, "b.csv", format!("id,n\n{ID},2"));
+    let merge = |words: &str| world.run(&format!("col restore {words} --name T --merge"));
+    for flag in ["--dry-run", "--no-input", "--force"] {
+        says(
+            &merge(&format!("./b.csv {flag}")),
+            "the file lacks: `title`, any vector;",
+        );
+    }
+    for words in ["./a.csv --dry-run", "./b.csv --dry-run --on-conflict skip"] {
+        let ended = merge(words).with(0);
+        assert!(!ended.stderr.contains("the file lacks"), "{ended:#?}");
+    }
+}
+
+#[test]
+fn the_flags_of_the_hints_restore_a_dump() {
+    for (name, text) in [
+        ("a.csv", "id,title,embedding\n@,a,\"[1,2]\""),
+        (
+            "a.jsonl",
+            r#"{"id":"x","values":[1,2],"metadata":{"title":"a"}}"#,
+        ),
+        (
+            "a.jsonl",
+            r#"{"id":"@","vector":[1,2],"payload":{"title":"a"}}"#,
+        ),
+        (
+            "a.jsonl",
+            r#"{"_index":"i","_id":"x","_score":1,"_source":{"title":"a","v":[1,2]}}"#,
+        ),
+    ] {
+        let (world, mut flags) = (world(&[("title", "text")]), String::new());
+        for _ in 0..3 {
+            let ended = restore(&world, name, text.replace('@', ID), flags.trim());
+            let Some((_, hint)) = ended.stderr.split_once("hint: pass ") else {
+                break;
+            };
+            flags = format!("{flags} {}", hint.split([';', '\n']).next().unwrap());
+        }
+        assert_eq!(
+            arrived(&world),
+            [json!({"title": "a", "@": [1.0, 2.0]})],
+            "{flags}"
+        );
+    }
+}

@@ -233,9 +233,9 @@ pub(crate) trait Units: Send + Sync {
         None
     }
 
-    /// What becomes of each column of a file of another program, one line each.
-    fn columns(&self) -> &[String] {
-        &[]
+    /// What becomes of each column of a file of another program.
+    fn columns(&self) -> Option<&foreign::ColumnPlan> {
+        None
     }
 
     /// What an archive of version 2.0 shows without a key.

@@ -228,7 +228,8 @@ impl RunState {
         for note in &mut summary.notes {
             let mut shown = self.shown_rejects.iter();
             if let Some(hint) = shown.find_map(|said| note.strip_prefix(said)) {
-                *note = hint.trim().trim_matches(['(', ')']).to_owned();
+                let hint = hint.trim().trim_matches(['(', ')']);
+                *note = hint.trim_start_matches("hint: ").to_owned();
             }
         }
         summary.notes.retain(|note| !note.is_empty());

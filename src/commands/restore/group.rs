@@ -52,6 +52,10 @@ impl Group {
             if request.skip_references {
                 wanted.definition = without_references(&wanted.definition)?;
             }
+            let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
+            if lacks_definition && request.reshape.schema.is_some() {
+                request.subset.check_properties(&wanted.definition)?;
+            }
             wanted.definition = request.subset.narrow(wanted.definition)?;
             parts.push(Part {
                 archive,

@@ -9,6 +9,7 @@ mod earlier;
 mod facts;
 mod group;
 mod member;
+mod omissions;
 mod plan;
 mod precheck;
 mod questions;
@@ -147,6 +148,12 @@ impl ArchivePlan {
         let wishes = (self.rules(), request.moves_vectors(&self.archive));
         check_lacks(session, (client, &self.version), &self.fitted, wishes)?;
         warn_of_erased(session, &self.there, wishes)?;
+        for warning in omissions::partitions(self)
+            .into_iter()
+            .chain(omissions::erased(self))
+        {
+            session.warn(&warning);
+        }
         if !matches!(self.there, Collection::Found(_)) {
             check_modules(session, client, &self.fitted.definition, Wording::RESTORE).await?;
         }

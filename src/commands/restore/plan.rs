@@ -2,7 +2,7 @@
 
 use crate::commands::lookup;
 use crate::commands::restore::report::words_of_others;
-use crate::commands::restore::{ArchivePlan, RestoreOptions};
+use crate::commands::restore::{ArchivePlan, RestoreOptions, omissions};
 use crate::commands::target::describe_existence;
 use crate::count::grouped;
 use crate::event::Plan;
@@ -45,7 +45,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         ),
     );
     plan.field("type", header.contents.name());
-    for column in archive.columns() {
+    for column in archive.columns().into_iter().flat_map(|it| &it.lines) {
         plan.words("column", column);
     }
     let subset = &request.subset;
@@ -76,6 +76,9 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         );
     }
     plan.field("conflicts", conflicts);
+    if let Some(erased) = omissions::erased(planned) {
+        plan.words("erased", erased);
+    }
     plan.field("protocol", lookup::protocol(&planned.client));
     plan
 }

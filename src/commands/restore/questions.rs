@@ -102,9 +102,16 @@ pub(super) fn check_flat(planned: &ArchivePlan) -> Result<()> {
     let Some(objects) = flat_objects(planned) else {
         return Ok(());
     };
+    let flat = "pass --flat if their other members are their properties";
+    let advice = planned.archive.columns().map(|columns| &columns.advice);
+    let hint = match advice.and_then(|it| Some((it.hint()?, it.names_properties))) {
+        Some((hint, true)) => hint,
+        Some((hint, false)) => format!("{flat}; {hint}"),
+        None => flat.to_owned(),
+    };
     Err(Error::new(Kind::Incompatible, objects)
         .with_kept("nothing was written")
-        .with_hint("pass --flat if their other members are their properties"))
+        .with_hint(hint))
 }
 
 impl RestoreOperation<'_> {

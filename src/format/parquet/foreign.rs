@@ -74,7 +74,36 @@ pub struct ForeignReader {
     count: u64,
     collection: Option<String>,
     tenant: Option<String>,
+    index: Option<RangeIndex>,
     line: Vec<u8>,
+}
+
+/// An index of pandas with even steps. It has no column; only the metadata of the file describes it.
+struct RangeIndex {
+    name: String,
+    /// Its value in the row that was read last.
+    value: i128,
+    step: i128,
+}
+
+impl RangeIndex {
+    /// `None` if it only numbers the rows, or was written for other rows or columns.
+    fn of(note: &str, columns: &[&str], count: u64) -> Option<Self> {
+        let note: serde_json::Value = serde_json::from_str(note).ok()?;
+        let index = note.pointer("/index_columns/0")?;
+        let number = |name: &str| index.get(name)?.as_i64().map(i128::from);
+        let (start, stop, step) = (number("start")?, number("stop")?, number("step")?);
+        let name = match index["name"].as_str() {
+            None if (start, step) == (0, 1) => return None,
+            name => name.unwrap_or("__index_level_0__"),
+        };
+        let length = (stop - start + step - step.signum()).checked_div(step)?;
+        (length == i128::from(count) && !columns.contains(&name)).then(|| RangeIndex {
+            name: name.to_owned(),
+            value: start - step,
+            step,
+        })
+    }
 }
 
 /// The role of a column in an object.
@@ -112,6 +141,11 @@ impl ForeignReader {
         })
     }
 
+    /// True if the first member of each line is an index that has no column.
+    pub(crate) fn has_index(&self) -> bool {
+        self.index.is_some()
+    }
+
     fn open_as(input: Arc<dyn Input>, names: Option<&ColumnNames>) -> Result<Self> {
         let oversized = Oversized::default();
         let input = || CheckedPages(Chunks(input.clone()), oversized.clone());
@@ -145,6 +179,9 @@ impl ForeignReader {
                 .collect(),
         };
         let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;
+        let index = note("pandas")
+            .filter(|_| collection.is_none() && names.is_none())
+            .and_then(|note| RangeIndex::of(&note, &columns, count));
         let rows = batch_rows(&metadata, count, 0);
         let builder = |file| {
             ParquetRecordBatchReaderBuilder::new_with_metadata(input(), file).with_batch_size(rows)
@@ -183,6 +220,7 @@ impl ForeignReader {
             done: 0,
             count,
             collection,
+            index,
             line: Vec::new(),
         })
     }
@@ -203,7 +241,11 @@ impl ForeignReader {
             return Ok(None);
         };
         self.line.clear();
-        let line = Line::of(&self.roles, &self.current, row)?;
+        let mut line = Line::default();
+        if let Some(index) = &self.index {
+            push_member(&mut line.properties, &index.name, &index.value.to_string());
+        }
+        line.add_row(&self.roles, &self.current, row)?;
         match self.roles.first() {
             Some(Role::Cell(_)) => self
                 .line
@@ -244,6 +286,9 @@ impl ForeignReader {
                     self.current[*index].fine = Some(values.clone());
                 }
             }
+        }
+        if let Some(index) = &mut self.index {
+            index.value = index.value.saturating_add(index.step);
         }
         self.done += 1;
         Ok(Some(self.done - 1))
@@ -324,16 +369,15 @@ struct Line {
 }
 
 impl Line {
-    fn of(roles: &[Role], columns: &[Cells], row: usize) -> Result<Self> {
-        let mut line = Line::default();
+    fn add_row(&mut self, roles: &[Role], columns: &[Cells], row: usize) -> Result<()> {
         for (role, column) in roles.iter().zip(columns) {
             if column.values.is_null(row) {
                 continue;
             }
-            let added = line.add(role, column, row);
+            let added = self.add(role, column, row);
             added.map_err(|error| error.within(format_args!("row {row}, {role}")))?;
         }
-        Ok(line)
+        Ok(())
     }
 
     fn add(&mut self, role: &Role, cells: &Cells, row: usize) -> Result<()> {

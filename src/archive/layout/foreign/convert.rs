@@ -7,7 +7,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::cells::{Conversion, Origin};
-use super::mapping::{Columns, Context, Mapping, Target};
+use super::columns::Columns;
+use super::dates;
+use super::mapping::{Context, Mapping, Target};
 use super::values::{
     Line, MAX_COLUMNS, Member, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
     number, replace_bare_numbers, too_many_columns, vector_refusal,
@@ -52,11 +54,13 @@ pub(super) struct Row {
     pub number: u64,
     /// Why it cannot be restored, if its reader knows that already.
     pub fault: Option<String>,
+    /// True if its first member is an index that only the metadata of its file has.
+    pub has_index: bool,
 }
 
 impl Row {
     /// Where a user finds it.
-    fn place(&self) -> String {
+    pub fn place(&self) -> String {
         let word = match self.origin {
             Origin::Text(_) => "line",
             Origin::Parquet | Origin::Server => "row",
@@ -87,6 +91,8 @@ pub(super) struct Converted<'a> {
     pub is_recognised: bool,
     /// True if it has no id that can be used.
     pub lacks_id: bool,
+    /// True if it has no id, and gets one that is derived from its values.
+    pub has_invented_id: bool,
 }
 
 /// Makes lines of objects.
@@ -208,13 +214,20 @@ impl Converter {
             .is_err()
             .then(|| format!("its `properties` are not an object: {}", beginning(&given)));
         let mut parts = Parts::default();
-        self.sort(&members, context, &mut parts, &mut seen)?;
+        let (index, others) = members.split_at(usize::from(row.has_index).min(members.len()));
+        let mut of_index = context;
+        of_index.is_index = true;
+        self.sort(index, of_index, &mut parts, &mut seen)?;
+        self.sort(others, context, &mut parts, &mut seen)?;
         let mut within = context;
         within.is_inner = true;
         self.sort(&inner.unwrap_or_default(), within, &mut parts, &mut seen)?;
 
         let (id, id_fault) = self.id(row, parts.id, conversion);
         let lacks_id = id_fault.is_some() && row.fault.is_none();
+        let has_invented_id = id_fault.is_none()
+            && row.name.is_empty()
+            && matches!(parts.id, None | Some("null" | "\"\""));
         let fault =
             row.fault
                 .clone()
@@ -234,6 +247,7 @@ impl Converter {
             unknown: unknown.map(|(name, _)| name.to_string()).collect(),
             is_recognised: parts.id.is_some() || context.has_properties,
             lacks_id,
+            has_invented_id,
         };
         let mut line = Line::default();
         if let Ok(properties) = &properties
@@ -332,7 +346,7 @@ impl Converter {
                 }
                 Target::Unknown => parts.unknown.push((name, value)),
                 Target::Properties => parts.put(|parts| &mut parts.holder, &name, value),
-                Target::LeftOut(_) => {}
+                Target::LeftOut(_) | Target::Index => {}
             }
         }
         Ok(())
@@ -391,7 +405,7 @@ impl Converter {
             if !names.insert(name) {
                 return Err(format!("it has the property `{name}` twice"));
             }
-            let property = self.mapping.property(name).filter(|_| self.converts);
+            let declared = self.mapping.property(name).filter(|_| self.converts);
             let may_be_rounded = |it: &DataType| {
                 *it == DataType::Int
                     && value
@@ -399,12 +413,14 @@ impl Converter {
                         .starts_with(|it: char| it.is_ascii_digit())
                     && value.len() > 15
             };
-            let property = property.filter(|it| {
+            let property = declared.filter(|it| {
                 !is_trusted
                     || may_be_rounded(&it.data_type)
                     || it.data_type == DataType::Date && conversion.coerce_dates
             });
-            match conversion.property(value, property) {
+            let unconverted = declared.filter(|_| property.is_none() && row.origin == Origin::Json);
+            let respelled = unconverted.and_then(|it| dates::respelled(value, it));
+            match respelled.map_or_else(|| conversion.property(value, property), Ok) {
                 Ok(converted) if converted == "null" && *value != "null" => {}
                 Ok(converted) => all.raw(name, Some(&converted)),
                 Err(_) if !self.mapping.is_selected(name) => {}

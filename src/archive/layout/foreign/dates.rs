@@ -2,7 +2,10 @@
 
 use jiff::civil::{Date, Time};
 
-/// A date in RFC 3339.
+use super::values::{Line, elements_of, members_of, plain_text, quoted};
+use crate::model::{DataType, PropertyType};
+
+/// A date in RFC 3339 as the server returns it: no zero ends the fraction of a second, and UTC is `Z`.
 pub(super) struct Completed {
     pub text: String,
     /// True if the time or the zone was missing; midnight and UTC are assumed then.
@@ -26,8 +29,12 @@ pub(super) fn complete(text: &str) -> Option<Completed> {
     let seconds = if time.len() <= 5 { ":00" } else { "" };
     let time = format!("{hour}{time}{seconds}").replace(',', ".");
     time.parse::<Time>().ok()?;
+    let time = match time.contains('.') {
+        true => time.trim_end_matches('0').trim_end_matches('.'),
+        false => time.as_str(),
+    };
     let offset = match zone.trim_start() {
-        "" | "Z" | "z" | "UTC" | "+00" => "Z".to_owned(),
+        "" | "Z" | "z" | "UTC" => "Z".to_owned(),
         offset => self::offset(offset)?,
     };
     Some(Completed {
@@ -45,7 +52,43 @@ fn offset(text: &str) -> Option<String> {
         minutes => minutes.strip_prefix(':').unwrap_or(minutes),
     };
     let is_valid = format!("{hours}:{minutes}").parse::<Time>().is_ok() && minutes.len() == 2;
-    (is_valid && matches!(sign, "+" | "-")).then(|| format!("{sign}{hours}:{minutes}"))
+    (is_valid && matches!(sign, "+" | "-")).then(|| match (hours, minutes) {
+        ("00", "00") => "Z".to_owned(),
+        _ => format!("{sign}{hours}:{minutes}"),
+    })
+}
+
+/// A JSON value with its dates as the server returns them, and all else as it is; `None` if it has no date.
+pub(super) fn respelled(json: &str, property: &PropertyType) -> Option<String> {
+    if !has_dates(property) {
+        return None;
+    }
+    if !property.is_list {
+        return respelled_one(json, property);
+    }
+    let one = |json: &str| respelled_one(json, property).unwrap_or_else(|| json.to_owned());
+    let all: Vec<String> = elements_of(json).ok()?.into_iter().map(one).collect();
+    Some(format!("[{}]", all.join(",")))
+}
+
+fn respelled_one(json: &str, property: &PropertyType) -> Option<String> {
+    if property.data_type == DataType::Date {
+        // The server judges what is not RFC 3339.
+        let text = Some(plain_text(json)).filter(|text| text.contains('T'))?;
+        let date = complete(&text).filter(|date| !date.is_assumed)?;
+        return Some(quoted(&date.text));
+    }
+    let mut object = Line::default();
+    for (name, value) in members_of(json).ok()? {
+        let nested = property.nested.iter().find(|nested| nested.name == name);
+        let changed = nested.and_then(|nested| respelled(value, nested));
+        object.raw(&name, Some(changed.as_deref().unwrap_or(value)));
+    }
+    Some(object.close())
+}
+
+fn has_dates(property: &PropertyType) -> bool {
+    property.data_type == DataType::Date || property.nested.iter().any(has_dates)
 }
 
 #[cfg(test)]

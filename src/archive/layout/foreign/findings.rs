@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::columns::{Advice, Columns};
 use super::convert::{Converter, Row};
-use super::mapping::Columns;
 use super::values::beginning;
 use crate::archive::wrong_class::Classes;
 use crate::count::counted;
@@ -34,6 +34,9 @@ pub(super) struct Findings {
     first_refusal: Option<String>,
     /// True if the first object has no id, or one that is no UUID.
     first_lacks_id: bool,
+    /// Those without an id that get one from their values, and where the first is.
+    invented: u64,
+    first_invented: Option<String>,
     /// Members without a meaning, with the number of objects that have them.
     unknown: BTreeMap<String, u64>,
     /// The collections that they name.
@@ -69,6 +72,10 @@ impl Findings {
         self.recognised += u64::from(converted.is_recognised);
         self.flat += u64::from(converted.flat.is_some());
         self.first_flat = self.first_flat.take().or(converted.flat);
+        if converted.has_invented_id {
+            self.invented += 1;
+            self.first_invented.get_or_insert_with(|| row.place());
+        }
         for name in converted.unknown {
             if self.unknown.len() < MAX_NAMES || self.unknown.contains_key(&name) {
                 *self.unknown.entry(name).or_default() += 1;
@@ -91,6 +98,8 @@ impl Findings {
         self.first_flat = self.first_flat.take().or(other.first_flat);
         self.refused += other.refused;
         self.first_refusal = self.first_refusal.take().or(other.first_refusal);
+        self.invented += other.invented;
+        self.first_invented = self.first_invented.take().or(other.first_invented);
         self.failure = self.failure.take().or(other.failure);
         self.classes.join(other.classes);
         self.columns.join(other.columns);
@@ -100,7 +109,7 @@ impl Findings {
     }
 
     /// Refuses objects with data that would be lost, and a list of which no object can be restored.
-    pub fn check(&mut self) -> Result<()> {
+    pub fn check(&mut self, advice: &Advice) -> Result<()> {
         if let Some(error) = self.failure.take() {
             let copy = Error::new(error.kind(), error.message());
             return Err(match error.hint() {
@@ -119,25 +128,46 @@ impl Findings {
                 "objects have members that are not restored: {}",
                 named.join(", ")
             ))
-            .with_hint("pass --flat if they are properties, or remove them from the objects; --column NAME= leaves one out"));
+            .with_hint(advice.flags().unwrap_or_else(|| {
+                "pass --flat if they are properties, or remove them from the objects; --column NAME= leaves one out".to_owned()
+            })));
         }
         match &self.first_refusal {
-            Some(first) if self.refused == self.objects => Err(self.none_fits("no object", first)),
+            Some(first) if self.refused == self.objects => {
+                Err(self.none_fits("no object", first, advice))
+            }
             _ => Ok(()),
         }
     }
 
     /// The error for a file of which `which` can be restored.
-    pub fn none_fits(&self, which: &str, first: &str) -> Error {
+    pub fn none_fits(&self, which: &str, first: &str, advice: &Advice) -> Error {
         let error = refusal(format!(
             "{which} can be restored; the reason for the first: {first}"
         ));
         if !self.first_lacks_id {
             return error;
         }
+        if let Some(flags) = advice.flags() {
+            return error.with_hint(flags);
+        }
         error.with_hint(format!(
             "pass --derive-ids to derive the ids from their texts, or --id-column <NAME> to name the column with the ids; the columns are {}",
             self.columns.listed()
+        ))
+    }
+
+    /// True if any of them can be restored.
+    pub fn has_fitting(&self) -> bool {
+        self.failure.is_none() && self.objects > self.refused
+    }
+
+    /// Names those whose id is empty and is derived from their values.
+    pub fn invented_ids(&self) -> Option<String> {
+        let first = self.first_invented.as_ref()?;
+        Some(format!(
+            "the id is empty in {}, first in {first}; --derive-ids derives it from the other values",
+            counted(self.invented, "object")
         ))
     }
 

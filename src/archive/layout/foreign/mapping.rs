@@ -8,10 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cells::{Conversion, Origin};
 use super::reading::Told;
-use super::values::{MAX_COLUMNS, Member, beginning, is_client_metadata, plain_text, some_of};
-use crate::error::{Error, Kind, Result};
+use super::values::{Member, is_client_metadata, plain_text};
+use crate::error::Result;
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
-use crate::pipe::{decode_vector, dimensions};
+
+/// What a dump of another database says of an object beside its data.
+pub(super) const OF_DUMPS: [&str; 6] =
+    ["_index", "_type", "_score", "_version", "score", "version"];
 
 /// What a column is used for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +33,8 @@ pub(super) enum Target {
     Updated,
     /// The member of a GraphQL reply that holds what is not a property.
     Additional,
+    /// The index that pandas writes; not restored.
+    Index,
     /// Not restored, for this reason.
     LeftOut(&'static str),
     /// Without a meaning. The file is refused if it has data.
@@ -44,6 +49,8 @@ pub(super) struct Context {
     pub has_properties: bool,
     /// True if the column is within that member.
     pub is_inner: bool,
+    /// True if the column is an index that only the metadata of the file has.
+    pub is_index: bool,
     has_id: bool,
     has_uuid: bool,
 }
@@ -75,6 +82,7 @@ impl Mapping {
                 given = Some(definition);
             }
         }
+        given.map(Definition::check_type_lists).transpose()?;
         let patched = told.patched.as_ref().map(|properties| {
             Definition::parse(
                 serde_json::json!({"class": "A", "properties": properties}).to_string(),
@@ -104,6 +112,11 @@ impl Mapping {
 
     pub fn property(&self, stored: &str) -> Option<&PropertyType> {
         self.properties.get(stored)
+    }
+
+    /// The names of the declared properties.
+    pub fn property_names(&self) -> impl Iterator<Item = &String> {
+        self.properties.keys()
     }
 
     /// False for a property that `--property` leaves out.
@@ -144,6 +157,7 @@ impl Mapping {
                 .iter()
                 .any(|(name, _)| self.holds_properties(name, origin)),
             is_inner: false,
+            is_index: false,
             has_id: has("id"),
             has_uuid: has("uuid"),
         }
@@ -221,6 +235,7 @@ impl Mapping {
         });
         let is_dump = self.told.columns.properties_from.is_some();
         match name {
+            _ if context.is_index => Target::Index,
             "class" if !is_table => Target::Class,
             "class" | "collection" if context.has_properties || self.may_be_collection(value) => {
                 Target::Class
@@ -234,12 +249,8 @@ impl Mapping {
             "metadata" if context.has_properties && is_client_metadata(value) => {
                 Target::LeftOut("")
             }
-            "" | "Unnamed: 0" | "__index_level_0__" if is_table => {
-                Target::LeftOut("it numbers the rows")
-            }
-            "_index" | "_type" | "_score" | "_version" | "score" | "version" if is_dump => {
-                Target::LeftOut("it describes the dump")
-            }
+            "" | "Unnamed: 0" | "__index_level_0__" if is_table => Target::Index,
+            _ if is_dump && OF_DUMPS.contains(&name) => Target::LeftOut("it describes the dump"),
             _ => match vector {
                 Some(vector) => Target::NamedVector(vector.to_owned()),
                 None if context.has_properties && !self.told.reading.flat => Target::Unknown,
@@ -253,176 +264,5 @@ impl Mapping {
     fn may_be_collection(&self, value: &str) -> bool {
         let name = CollectionName::parse(&plain_text(value));
         self.collections.is_empty() || name.is_ok_and(|name| self.collections.contains(&name))
-    }
-}
-
-/// The columns of a file, each with the first value that it has.
-#[derive(Clone, Default)]
-pub(super) struct Columns(BTreeMap<String, Column>);
-
-#[derive(Clone)]
-struct Column {
-    /// The start of the value.
-    sample: String,
-    context: Context,
-    /// What kind of value it is.
-    kind: &'static str,
-    /// Its length, if it can be read as a vector.
-    dimensions: Option<usize>,
-}
-
-impl Columns {
-    /// Takes in one value.
-    pub fn see(&mut self, mapping: &Mapping, name: &str, value: &str, context: Context) {
-        let is_known = |column: &Column| column.sample != "null" || value == "null";
-        if self
-            .0
-            .get(name)
-            .map_or(self.0.len() >= MAX_COLUMNS, is_known)
-        {
-            return;
-        }
-        let conversion = mapping.conversion(context);
-        let dimensions = conversion.vector(value).ok().and_then(|vector| {
-            let mut buffer = Vec::new();
-            decode_vector(&vector, &mut buffer).ok()?.map(dimensions)
-        });
-        let kind = match value.as_bytes().first() {
-            _ if conversion.is_bytes(value) => "bytes",
-            Some(b'{') if context.origin == Origin::Parquet && value.starts_with("{\"$f") => "list",
-            Some(b'{') if context.origin == Origin::Parquet && value.starts_with("{\"$") => "value",
-            Some(b'{') => "object",
-            Some(b'[') => "list",
-            Some(b'"') => "text",
-            Some(b't' | b'f') => "boolean",
-            Some(b'n') => "empty",
-            _ => "number",
-        };
-        let column = Column {
-            sample: beginning(value).to_owned(),
-            context,
-            kind,
-            dimensions,
-        };
-        self.0.insert(name.to_owned(), column);
-    }
-
-    pub fn join(&mut self, other: Columns) {
-        for (name, column) in other.0 {
-            self.0.entry(name).or_insert(column);
-        }
-    }
-
-    pub fn listed(&self) -> String {
-        some_of(self.0.keys())
-    }
-
-    /// Refuses a flag that names a column that no row has. A property that is `defined` by the file need not have values.
-    pub fn check(&self, mapping: &Mapping, is_defined: bool) -> Result<()> {
-        let Told {
-            reading,
-            columns,
-            selected,
-            ..
-        } = &mapping.told;
-        let missing = |flag: &str, name: &str| {
-            Error::new(
-                Kind::Usage,
-                format!("{flag}: the file has no column `{name}`"),
-            )
-            .with_kept("nothing was written")
-            .with_hint(format!(
-                "its columns are {}; --column FROM=TO renames one",
-                self.listed()
-            ))
-        };
-        let flags = [
-            ("--id-column", &reading.id_column),
-            ("--vector-column", &reading.vector_column),
-            ("--properties-from", &columns.properties_from),
-        ];
-        for (flag, name) in flags
-            .iter()
-            .filter_map(|(flag, name)| Some((flag, name.as_ref()?)))
-        {
-            if !self.0.contains_key(name) && !columns.renames.values().any(|new| new == name) {
-                return Err(missing(flag, name));
-            }
-        }
-        if let Some(name) = columns
-            .renames
-            .keys()
-            .find(|name| !self.0.contains_key(*name))
-        {
-            return Err(missing("--column", name));
-        }
-        let filled = self
-            .0
-            .iter()
-            .map(|(name, it)| mapping.target(name, &it.sample, it.context));
-        let filled = filled.filter_map(|targets| match targets {
-            (Target::Property(name), _) | (_, Some(name)) => Some(name),
-            _ => None,
-        });
-        let filled: BTreeSet<String> = filled.collect();
-        let mut declared = selected
-            .iter()
-            .filter(|name| mapping.property(&stored_name(name)).is_some());
-        match declared.find(|name| !is_defined && !filled.contains(&stored_name(name))) {
-            Some(name) => Err(missing("--property", name)),
-            None => Ok(()),
-        }
-    }
-
-    /// One line of the plan for each column. Adds to `notes` what the user may not expect.
-    pub fn describe(&self, mapping: &Mapping, notes: &mut Vec<String>) -> Vec<String> {
-        let property = |name: &str| match mapping.property(name) {
-            _ if !mapping.is_selected(name) => "left out: not selected by --property".to_owned(),
-            Some(property) => format!("property `{name}` ({})", property.type_name()),
-            None => format!("property `{name}`, which the definition lacks"),
-        };
-        let mut lines = Vec::new();
-        for (name, column) in &self.0 {
-            let (target, also) = mapping.target(name, &column.sample, column.context);
-            let shown = match name.as_str() {
-                "" => "the column without a name".to_owned(),
-                name => format!("`{}`", beginning(name)),
-            };
-            let dimensions = column
-                .dimensions
-                .map(|it| format!(", {it} dimensions"))
-                .unwrap_or_default();
-            let is_vector = matches!(target, Target::Vector | Target::NamedVector(_));
-            if is_vector && column.kind == "bytes" && mapping.told.columns.vector_type.is_none() {
-                notes.push(format!("{shown}: bytes read as f32{dimensions}; pass --vector-type if they are of another type"));
-            }
-            let mut words = match target {
-                Target::Id => "id".to_owned(),
-                Target::Class => "collection".to_owned(),
-                Target::Tenant => "tenant".to_owned(),
-                Target::Vector => format!("vector{dimensions}"),
-                Target::NamedVector(name) => format!("vector `{name}`{dimensions}"),
-                Target::Vectors => "named vectors".to_owned(),
-                Target::Properties => "properties".to_owned(),
-                Target::Additional => "id and vectors".to_owned(),
-                Target::Created | Target::Updated => {
-                    "left out: the server sets the times".to_owned()
-                }
-                _ if column.kind == "empty" => "left out: no values".to_owned(),
-                Target::Property(name) => property(&name),
-                Target::LeftOut("") | Target::Unknown => {
-                    "left out: no data of the object".to_owned()
-                }
-                Target::LeftOut(reason) => {
-                    if !mapping.told.columns.renames.contains_key(name) {
-                        notes.push(format!("{shown} is left out: {reason}"));
-                    }
-                    format!("left out: {reason}")
-                }
-            };
-            words.extend(also.map(|name| format!(" and {}", property(&name))));
-            lines.push(format!("{shown} ({}) -> {words}", column.kind));
-        }
-        lines
     }
 }

@@ -8,6 +8,7 @@
 mod by_columns;
 mod cells;
 mod choice;
+mod columns;
 mod convert;
 mod dates;
 mod export;
@@ -29,6 +30,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use choice::{Choice, Owner, owner};
+pub(crate) use columns::ColumnPlan;
 use convert::{Converter, Row};
 pub(in crate::archive) use export::METADATA as EXPORT_METADATA;
 pub(in crate::archive) use export::collections as exported;
@@ -90,8 +92,7 @@ pub(crate) struct Survey {
     places: Arc<[Place]>,
     converter: Arc<Converter>,
     findings: Findings,
-    /// What becomes of each column, for the plan.
-    columns: Vec<String>,
+    columns: ColumnPlan,
 }
 
 /// What the first pass has read. It knows only the definition that the user gave.
@@ -99,11 +100,20 @@ pub(crate) struct Survey {
 struct FirstPass {
     source: Source,
     outline: Outline,
+    /// The files of a folder that hold rows and are not named like tables.
+    passed_over: Vec<String>,
 }
 
 impl FirstPass {
     fn of(at: &Location, told: &Told) -> Result<Self> {
-        let pass = FirstPass::over(Source::of(at, told)?, told)?;
+        let mut pass = FirstPass::over(Source::of(at, told)?, told)?;
+        if let Sort::Folder(others) = &pass.source.sort {
+            for name in others {
+                if holds_rows(&Location::new(&at.storage, at.within(name)), told)? {
+                    pass.passed_over.push(name.clone());
+                }
+            }
+        }
         if pass.outline.may_have_columns()
             && let Some(table) = pass.source.by_columns()?
         {
@@ -115,7 +125,20 @@ impl FirstPass {
     fn over(source: Source, told: &Told) -> Result<Self> {
         let converter = Converter::new(Mapping::new(&source.told(told), None)?);
         let outline = Outline::of(&source, &converter)?;
-        Ok(FirstPass { source, outline })
+        Ok(FirstPass {
+            source,
+            outline,
+            passed_over: Vec::new(),
+        })
+    }
+}
+
+/// True if the file has objects when it is read by itself.
+fn holds_rows(at: &Location, told: &Told) -> Result<bool> {
+    match FirstPass::of(at, told) {
+        Ok(pass) => Ok(pass.source.is_table() || pass.outline.has_objects()),
+        Err(error) if matches!(error.kind(), Kind::Incompatible | Kind::Difference) => Ok(false),
+        Err(error) => Err(error),
     }
 }
 
@@ -134,6 +157,7 @@ impl Survey {
         let FirstPass {
             source,
             mut outline,
+            passed_over,
         } = pass;
         let told = &source.told(told);
         if let Sort::Export(export) = &source.sort {
@@ -167,25 +191,40 @@ impl Survey {
             let is_defined = !foreign.lacks_definition && findings.flat == 0;
             findings.columns.check(&mapping, is_defined)?;
         }
-        findings.check()?;
-        let mut columns = findings.columns.describe(&mapping, &mut foreign.notes);
+        let mut columns = findings
+            .columns
+            .plan(&mapping, &mut foreign.notes, &mut doubts);
+        findings.check(&columns.advice)?;
+        if findings.columns.has_ids(&mapping) {
+            foreign.notes.extend(findings.invented_ids());
+        }
         if !foreign.lacks_definition
             && findings.flat == 0
             && told.columns == ColumnOptions::default()
         {
-            columns.clear();
+            columns.lines.clear();
         }
         match &source.sort {
-            Sort::Folder(others) if !others.is_empty() => {
-                let others = values::some_of(others.iter());
+            Sort::Folder(others) if others.len() > passed_over.len() => {
+                let others: Vec<_> = others
+                    .iter()
+                    .filter(|it| !passed_over.contains(it))
+                    .collect();
+                let others = values::some_of(others.into_iter());
                 foreign
                     .notes
                     .push(format!("files that are not tables are left out: {others}"));
             }
-            Sort::File(Syntax::Csv) if columns.is_empty() => {
+            Sort::File(Syntax::Csv) if columns.lines.is_empty() => {
                 foreign.notes.push("the file is empty".to_owned())
             }
             _ => {}
+        }
+        if !passed_over.is_empty() {
+            doubts.push(format!(
+                "not restored: the rows of {}; a table in a folder is not hidden, and its name ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by itself with --merge",
+                values::some_of(passed_over.iter())
+            ));
         }
         if findings.objects > 0 {
             header.contents = Contents::Full;
@@ -200,6 +239,9 @@ impl Survey {
             ));
         }
         let unread = doubts.iter().cloned().chain(findings.doubt()).collect();
+        doubts.extend(outline.next_page.iter().map(|member| {
+            format!("the file is one page of a longer reply: its `{member}` says that more objects follow")
+        }));
         doubts.extend(miscount(&outline, &header, findings.objects));
         doubts.extend(findings.doubt());
         // An empty list in a document with a definition is an empty collection; an empty table may be a mistake.
@@ -248,7 +290,9 @@ impl Survey {
             first.get_or_insert(refusal);
         }
         let which = format!("none of the first {}", counted(objects.ordinal, "object"));
-        Err(self.findings.none_fits(&which, &first.unwrap_or_default()))
+        Err(self
+            .findings
+            .none_fits(&which, &first.unwrap_or_default(), &self.columns.advice))
     }
 
     /// Its objects from the first on.
@@ -417,8 +461,8 @@ impl Units for WholeDocument {
         Ok(())
     }
 
-    fn columns(&self) -> &[String] {
-        &self.survey.columns
+    fn columns(&self) -> Option<&ColumnPlan> {
+        Some(&self.survey.columns)
     }
 
     fn defined_by(&self, told: &Told) -> Option<Result<Found>> {

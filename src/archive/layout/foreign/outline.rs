@@ -43,6 +43,15 @@ pub(super) const LISTS: [&str; 9] = [
     "collections",
 ];
 
+/// Members with which a reply says that another page follows.
+const NEXT_PAGE: [&str; 5] = [
+    "next_page_offset",
+    "next_page_token",
+    "nextPageToken",
+    "next_cursor",
+    "has_more",
+];
+
 /// Where a list lies.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
@@ -78,6 +87,8 @@ pub(super) struct Outline {
     pub unknown: Vec<String>,
     /// Members that were skipped although objects may be in them.
     pub skipped: Vec<String>,
+    /// The member that says that another page follows.
+    pub next_page: Option<String>,
     /// True if a member is a list of plain values, or has them by row number.
     has_column: bool,
 }
@@ -121,6 +132,13 @@ impl Outline {
             && !self.lists.iter().any(has_objects)
     }
 
+    /// True if a list has objects that could be restored.
+    pub fn has_objects(&self) -> bool {
+        self.lists.iter().any(|list| {
+            list.findings.has_fitting() && (list.findings.recognised > 0 || list.path.is_empty())
+        })
+    }
+
     fn take_member(&mut self, text: &mut Text, name: &str, converter: &Converter) -> Result<()> {
         let is_known = OWN_MEMBERS.contains(&name);
         match name {
@@ -149,6 +167,7 @@ impl Outline {
     fn take_plain(&mut self, text: &mut Text, name: &str) -> Result<()> {
         self.has_seal |= name == "seal";
         let value = checked_text(text)?;
+        self.note_next_page(name, &value);
         match name {
             "object_count" | "totalResults" => self.stated_count = value.parse().ok(),
             "class" | "collection" => self.class = serde_json::from_str(&value).ok(),
@@ -160,6 +179,12 @@ impl Outline {
             _ => {}
         }
         Ok(())
+    }
+
+    fn note_next_page(&mut self, name: &str, value: &str) {
+        if NEXT_PAGE.contains(&name) && !matches!(value, "null" | "false" | "\"\"") {
+            self.next_page = Some(name.to_owned());
+        }
     }
 
     /// Takes an array or an object, and the lists of objects in it.
@@ -218,7 +243,7 @@ impl Outline {
                     let below = path.iter().cloned().chain([name]).collect();
                     self.descend(text, below, converter)?;
                 }
-                _ => drop(checked_text(text)?),
+                _ => self.note_next_page(&name, &checked_text(text)?),
             }
             if text.peek_token()? != Some(b',') {
                 return text.token(b'}');

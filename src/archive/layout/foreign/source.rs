@@ -170,20 +170,37 @@ impl Source {
     }
 }
 
-/// The tables in a folder. Hidden files and marks such as `_SUCCESS` do not count.
+/// True for what programs put beside their tables, such as `_SUCCESS`, `.a.csv.crc` and `._a.csv`.
+fn is_mark(name: &str, extension: &str) -> bool {
+    name.starts_with("._")
+        || name.starts_with('.') && !TABLES.contains(&extension)
+        || name.starts_with('_') && extension.is_empty()
+}
+
+/// The tables in a folder.
 fn tables_in(at: &Location) -> Result<(Vec<String>, Sort)> {
     let (mut tables, mut others, mut folders) = (Vec::new(), Vec::new(), Vec::new());
     for (name, _) in at.storage.list(&at.key)? {
         let key = at.within(&name);
         match table::extension(&name).as_str() {
-            _ if name.starts_with(['.', '_']) => {}
+            extension if is_mark(&name, extension) => {}
             _ if at.storage.is_folder(&key)? => folders.push(name),
+            _ if name.starts_with('.') => others.push(name),
             extension if TABLES.contains(&extension) => tables.push(key),
             _ => others.push(name),
         }
     }
     if tables.is_empty() && others.iter().any(|name| is_server_backup(name)) {
         return Err(server_backup("the folder is"));
+    }
+    if tables.is_empty() && folders.iter().any(|name| name.contains('=')) {
+        let message = format!(
+            "the folder is a partitioned table: {}",
+            some_of(folders.iter())
+        );
+        return Err(Error::new(Kind::Incompatible, message).with_hint(
+            "export the table without partitions; or with the partition columns in its files, and restore one folder after another, from the second one on with --merge",
+        ));
     }
     if tables.is_empty() {
         let message = "the folder is not an archive: it has no `metadata.json`";
@@ -279,6 +296,7 @@ impl Reader {
                 row.origin = reader
                     .collection()
                     .map_or(Origin::Parquet, |_| Origin::Server);
+                row.has_index = reader.has_index();
                 reader.next_line()?.map(str::to_owned)
             }
         };

@@ -1,5 +1,6 @@
 //! Refuses objects that do not match the definition.
 
+use crate::archive::Archive;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{Error, Kind, Result};
@@ -17,6 +18,7 @@ pub(super) fn vector_words(name: &str) -> String {
 pub(super) fn check_fit(
     contents: &Contents,
     request: &RestoreOptions,
+    archive: &Archive,
     there: Option<&Definition>,
 ) -> Result<()> {
     let is_reshaped = !request.reshape.is_empty();
@@ -43,13 +45,22 @@ pub(super) fn check_fit(
     if misfits.is_empty() {
         return Ok(());
     }
+    let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let hint = match (there.is_some(), is_reshaped) {
         // The server's auto-schema would guess their types from the first value.
         (true, _) => {
             "add them to the collection first, or restore into a new collection with --name <NEW> and --schema-patch"
         }
+        (false, true) if lacks_definition => "correct the definition of --schema or --schema-patch",
         (false, true) => "correct --schema or --schema-patch, or restore without them",
         (false, false) => "add them to the definition with --schema or --schema-patch",
+    };
+    let columns = archive
+        .columns()
+        .filter(|_| !contents.strange_properties.is_empty());
+    let hint = match columns.and_then(|it| it.advice.hint()) {
+        Some(advice) => format!("{advice}; or {hint}"),
+        None => hint.to_owned(),
     };
     Err(Error::new(
         Kind::Incompatible,

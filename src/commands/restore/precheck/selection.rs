@@ -39,7 +39,7 @@ impl Precheck<'_> {
             if let Some(retry) = retry {
                 check_found(retry, contents.count)?;
             }
-            check_fit(contents, self.request, there.as_ref())?;
+            check_fit(contents, self.request, self.archive, there.as_ref())?;
             // The server stores no null, but auto-schema would add the property (seen with 1.40).
             let nulls = contents
                 .undeclared_nulls

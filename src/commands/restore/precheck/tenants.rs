@@ -60,7 +60,7 @@ impl Precheck<'_> {
             format!(
                 "collection `{}` has no tenants, but objects of the archive have tenants, such as `{first}`",self.name
             ),
-            "pass --schema-patch with {\"multiTenancyConfig\":{\"enabled\":true}} to restore them as tenants, or remove `tenant` from the objects",
+            "pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":true}} to restore them as tenants, or remove `tenant` from the objects",
         ))
     }
 
@@ -77,7 +77,7 @@ impl Precheck<'_> {
                     "collection `{}` has tenants, but no object of the archive has one",
                     self.name
                 ),
-                "pass --tenant-for-all NAME, give each object a member `tenant`, or pass --schema-patch with {\"multiTenancyConfig\":{\"enabled\":false}} to restore them without tenants",
+                "pass --tenant-for-all NAME, give each object a member `tenant`, or pass --schema-patch <FILE> with a file that holds {\"multiTenancyConfig\":{\"enabled\":false}} to restore them without tenants",
             ),
             Some(first) => self.refusal(
                 format!("no object has a valid tenant name: `{first}` is invalid"),

@@ -1,0 +1,346 @@
+//! The columns that a file has, and what the user is told about them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cells::Origin;
+use super::mapping::{Context, Mapping, OF_DUMPS, Target};
+use super::reading::Told;
+use super::values::{MAX_COLUMNS, beginning, is_uuid, some_of};
+use crate::error::{Error, Kind, Result};
+use crate::model::stored_name;
+use crate::pipe::{decode_vector, dimensions};
+
+/// What becomes of the columns of a file.
+#[derive(Clone, Default)]
+pub(crate) struct ColumnPlan {
+    /// One line for each column.
+    pub lines: Vec<String>,
+    /// The properties that get values.
+    pub properties: BTreeSet<String>,
+    /// The named vectors that have a column of their own.
+    pub named_vectors: BTreeSet<String>,
+    /// True if another column has vectors.
+    pub has_other_vectors: bool,
+    pub advice: Advice,
+}
+
+/// What helps with the columns that have no place in the definition.
+#[derive(Clone, Default)]
+pub(crate) struct Advice {
+    /// Flags for those that look like ids, vectors or properties, as they are typed.
+    flags: Vec<String>,
+    /// One of the others, as it is typed.
+    other: Option<String>,
+    /// True if a flag names the member with the properties.
+    pub names_properties: bool,
+}
+
+impl Advice {
+    /// The hint, if the use of a column was recognised.
+    pub fn flags(&self) -> Option<String> {
+        self.hint().filter(|_| !self.flags.is_empty())
+    }
+
+    /// The hint, if any column has no place.
+    pub fn hint(&self) -> Option<String> {
+        let flags = (!self.flags.is_empty()).then(|| format!("pass {}", self.flags.join(" ")));
+        let other = self.other.as_ref().map(|name| {
+            format!("--column {name}=PROPERTY renames a column, and --column {name}= leaves it out")
+        });
+        let parts: Vec<String> = flags.into_iter().chain(other).collect();
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+}
+
+/// The name of a column as one word for a shell.
+fn typed(name: &str) -> String {
+    shlex::try_quote(name).map_or_else(|_| name.to_owned(), String::from)
+}
+
+/// The columns of a file, each with the first value that it has.
+#[derive(Clone, Default)]
+pub(super) struct Columns(BTreeMap<String, Column>);
+
+#[derive(Clone)]
+struct Column {
+    /// The start of the value.
+    sample: String,
+    context: Context,
+    /// What kind of value it is.
+    kind: &'static str,
+    /// Its length, if it can be read as a vector.
+    dimensions: Option<usize>,
+    /// The number of the next row, as long as the values have counted the rows.
+    next_number: Option<u64>,
+    /// True if a cell is `\N`.
+    has_null_mark: bool,
+}
+
+impl Column {
+    fn see(&mut self, value: &str) {
+        self.has_null_mark |= value == r#""\\N""# && matches!(self.context.origin, Origin::Text(_));
+        if let Some(next) = self.next_number.filter(|_| value != "null") {
+            // Each file of a folder may count from 0 or 1.
+            let number = value.trim_matches('"').parse::<u64>().ok();
+            self.next_number = number.filter(|it| *it == next || *it <= 1).map(|it| it + 1);
+        }
+    }
+
+    fn is_list_of_numbers(&self) -> bool {
+        let is_list =
+            self.kind == "list" || ["\"[", "\"{"].iter().any(|it| self.sample.starts_with(it));
+        is_list && self.dimensions.is_some_and(|count| count > 0)
+    }
+}
+
+impl Columns {
+    /// Takes in one value.
+    pub fn see(&mut self, mapping: &Mapping, name: &str, value: &str, context: Context) {
+        let is_full = self.0.len() >= MAX_COLUMNS;
+        match self.0.get_mut(name) {
+            Some(column) if column.sample != "null" || value == "null" => return column.see(value),
+            None if is_full => return,
+            _ => {}
+        }
+        let conversion = mapping.conversion(context);
+        let dimensions = conversion.vector(value).ok().and_then(|vector| {
+            let mut buffer = Vec::new();
+            decode_vector(&vector, &mut buffer).ok()?.map(dimensions)
+        });
+        let kind = match value.as_bytes().first() {
+            _ if conversion.is_bytes(value) => "bytes",
+            Some(b'{') if context.origin == Origin::Parquet && value.starts_with("{\"$f") => "list",
+            Some(b'{') if context.origin == Origin::Parquet && value.starts_with("{\"$") => "value",
+            Some(b'{') => "object",
+            Some(b'[') => "list",
+            Some(b'"') => "text",
+            Some(b't' | b'f') => "boolean",
+            Some(b'n') => "empty",
+            _ => "number",
+        };
+        let mut column = Column {
+            sample: beginning(value).to_owned(),
+            context,
+            kind,
+            dimensions,
+            next_number: Some(0),
+            has_null_mark: false,
+        };
+        column.see(value);
+        self.0.insert(name.to_owned(), column);
+    }
+
+    pub fn join(&mut self, other: Columns) {
+        for (name, column) in other.0 {
+            self.0.entry(name).or_insert(column);
+        }
+    }
+
+    pub fn listed(&self) -> String {
+        some_of(self.0.keys())
+    }
+
+    /// Refuses a flag that names a column that no row has. A property that is `defined` by the file need not have values.
+    pub fn check(&self, mapping: &Mapping, is_defined: bool) -> Result<()> {
+        let Told {
+            reading,
+            columns,
+            selected,
+            ..
+        } = &mapping.told;
+        let missing = |flag: &str, name: &str| {
+            Error::new(
+                Kind::Usage,
+                format!("{flag}: the file has no column `{name}`"),
+            )
+            .with_kept("nothing was written")
+            .with_hint(format!(
+                "its columns are {}; --column FROM=TO renames one",
+                self.listed()
+            ))
+        };
+        let flags = [
+            ("--id-column", &reading.id_column),
+            ("--vector-column", &reading.vector_column),
+            ("--properties-from", &columns.properties_from),
+        ];
+        for (flag, name) in flags
+            .iter()
+            .filter_map(|(flag, name)| Some((flag, name.as_ref()?)))
+        {
+            if !self.0.contains_key(name) && !columns.renames.values().any(|new| new == name) {
+                return Err(missing(flag, name));
+            }
+        }
+        if let Some(name) = columns
+            .renames
+            .keys()
+            .find(|name| !self.0.contains_key(*name))
+        {
+            return Err(missing("--column", name));
+        }
+        let filled = self
+            .0
+            .iter()
+            .map(|(name, it)| mapping.target(name, &it.sample, it.context));
+        let filled = filled.filter_map(|targets| match targets {
+            (Target::Property(name), _) | (_, Some(name)) => Some(name),
+            _ => None,
+        });
+        let filled: BTreeSet<String> = filled.collect();
+        let mut declared = selected
+            .iter()
+            .filter(|name| mapping.property(&stored_name(name)).is_some());
+        match declared.find(|name| !is_defined && !filled.contains(&stored_name(name))) {
+            Some(name) => Err(missing("--property", name)),
+            None => Ok(()),
+        }
+    }
+
+    fn targets(&self, mapping: &Mapping) -> Vec<(&String, &Column, Target)> {
+        let all = self.0.iter();
+        all.map(|(name, it)| (name, it, mapping.target(name, &it.sample, it.context).0))
+            .collect()
+    }
+
+    pub fn has_ids(&self, mapping: &Mapping) -> bool {
+        self.targets(mapping).iter().any(|it| it.2 == Target::Id)
+    }
+
+    pub fn advice(&self, mapping: &Mapping) -> Advice {
+        let mut strange = self.targets(mapping);
+        let find = |wanted: Target| strange.iter().find(|it| it.2 == wanted).map(|it| it.1);
+        let (mut ids, vectors) = (find(Target::Id), find(Target::Vector));
+        let holder = find(Target::Properties);
+        strange.retain(|(_, column, target)| match target {
+            _ if column.kind == "empty" => false,
+            Target::Property(name) => mapping.property(name).is_none() && mapping.is_selected(name),
+            target => *target == Target::Unknown,
+        });
+        let mut advice = Advice::default();
+        let mut offer = |flag: &str, fits: &dyn Fn(&str, &Column) -> bool| {
+            let at = strange.iter().position(|it| fits(it.0, it.1))?;
+            let (name, column, _) = strange.remove(at);
+            advice.flags.push(format!("{flag} {}", typed(name)));
+            Some(column)
+        };
+        let holds_properties = |name: &str, column: &Column| {
+            let is_within = |property: &String| column.sample.contains(&format!("\"{property}\":"));
+            column.kind == "object"
+                && (matches!(name, "payload" | "metadata" | "_source")
+                    || mapping.property_names().any(is_within))
+        };
+        let names_properties =
+            holder.is_none() && offer("--properties-from", &holds_properties).is_some();
+        if ids.is_none() {
+            ids = offer("--id-column", &|name: &str, _: &Column| name == "_id");
+        }
+        if vectors.is_none() && mapping.named_vectors.len() <= 1 {
+            offer("--vector-column", &|_: &str, column: &Column| {
+                column.is_list_of_numbers()
+            });
+        }
+        let has_other_ids =
+            ids.is_some_and(|it| !is_uuid(&it.sample) && matches!(it.kind, "text" | "number"));
+        if has_other_ids && !mapping.told.reading.derive_ids && !advice.flags.is_empty() {
+            advice.flags.push("--derive-ids".to_owned());
+        }
+        strange.retain(|it| !(names_properties && OF_DUMPS.contains(&it.0.as_str())));
+        let is_defined = mapping.property_names().next().is_some();
+        advice.other = strange.first().filter(|_| is_defined).map(|it| typed(it.0));
+        advice.names_properties = names_properties;
+        advice
+    }
+
+    /// Adds to `notes` what the user may not expect, and to `doubts` what is lost.
+    pub fn plan(
+        &self,
+        mapping: &Mapping,
+        notes: &mut Vec<String>,
+        doubts: &mut Vec<String>,
+    ) -> ColumnPlan {
+        let property = |name: &str| match mapping.property(name) {
+            _ if !mapping.is_selected(name) => "left out: not selected by --property".to_owned(),
+            Some(property) => format!("property `{name}` ({})", property.type_name()),
+            None => format!("property `{name}`, which the definition lacks"),
+        };
+        if let Some((name, _)) = self.0.iter().find(|(_, column)| column.has_null_mark) {
+            notes.push(format!(
+                "`{}` has `\\N`, the NULL of PostgreSQL and MySQL; in a text, `\\N` and escapes such as `\\n` are stored as they stand; to avoid that, export with `COPY … (FORMAT csv, HEADER)`",
+                beginning(name)
+            ));
+        }
+        let mut plan = ColumnPlan::default();
+        for (name, column) in &self.0 {
+            let (target, also) = mapping.target(name, &column.sample, column.context);
+            let shown = match name.as_str() {
+                "" => "the column without a name".to_owned(),
+                name => format!("`{}`", beginning(name)),
+            };
+            let dimensions = column
+                .dimensions
+                .map(|it| format!(", {it} dimensions"))
+                .unwrap_or_default();
+            let is_vector = matches!(target, Target::Vector | Target::NamedVector(_));
+            if is_vector && column.kind == "bytes" && mapping.told.columns.vector_type.is_none() {
+                notes.push(format!("{shown}: bytes read as f32{dimensions}; pass --vector-type if they are of another type"));
+            }
+            plan.properties.extend(also.clone());
+            match &target {
+                _ if column.kind == "empty" => {}
+                Target::Property(name) => plan.properties.extend([name.clone()]),
+                Target::NamedVector(name) => plan.named_vectors.extend([name.clone()]),
+                Target::Vector | Target::Vectors | Target::Additional => {
+                    plan.has_other_vectors = true
+                }
+                _ => {}
+            }
+            let mut words = match target {
+                Target::Id => "id".to_owned(),
+                Target::Class => "collection".to_owned(),
+                Target::Tenant => "tenant".to_owned(),
+                Target::Vector => format!("vector{dimensions}"),
+                Target::NamedVector(name) => format!("vector `{name}`{dimensions}"),
+                Target::Vectors => "named vectors".to_owned(),
+                Target::Properties => "properties".to_owned(),
+                Target::Additional => "id and vectors".to_owned(),
+                Target::Created | Target::Updated => {
+                    "left out: the server sets the times".to_owned()
+                }
+                _ if column.kind == "empty" => "left out: no values".to_owned(),
+                Target::Property(name) => property(&name),
+                Target::Index if column.next_number.is_some() => {
+                    notes.push(format!("{shown} is left out: it numbers the rows"));
+                    "left out: it numbers the rows".to_owned()
+                }
+                Target::Index => {
+                    let name = typed(name);
+                    let said = format!(
+                        "{shown} is left out, although it may hold keys, such as {}; --id-column {name} takes the ids from it, --column {name}=PROPERTY keeps it, and --column {name}= drops it",
+                        column.sample
+                    );
+                    // Without ids, nothing else tells which row an object was.
+                    match self.has_ids(mapping) {
+                        true => notes.push(said),
+                        false => doubts.push(said),
+                    }
+                    "left out: an index that no flag names".to_owned()
+                }
+                Target::LeftOut("") | Target::Unknown => {
+                    "left out: no data of the object".to_owned()
+                }
+                Target::LeftOut(reason) => {
+                    if !mapping.told.columns.renames.contains_key(name) {
+                        notes.push(format!("{shown} is left out: {reason}"));
+                    }
+                    format!("left out: {reason}")
+                }
+            };
+            words.extend(also.map(|name| format!(" and {}", property(&name))));
+            plan.lines
+                .push(format!("{shown} ({}) -> {words}", column.kind));
+        }
+        plan.advice = self.advice(mapping);
+        plan
+    }
+}

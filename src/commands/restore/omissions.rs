@@ -1,0 +1,66 @@
+//! What a file of another program lacks: values that a merge erases, and columns that only its path has.
+
+use crate::commands::restore::ArchivePlan;
+use crate::job::ConflictPolicy;
+use crate::model::stored_name;
+use crate::weaviate::Collection;
+
+/// What existing objects lose because a merge replaces them by rows with fewer columns.
+pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
+    let (request, archive) = (&planned.request, &planned.archive);
+    let (columns, Collection::Found(there)) = (archive.columns()?, &planned.there) else {
+        return None;
+    };
+    let replaces = matches!(
+        request.on_conflict,
+        ConflictPolicy::Overwrite | ConflictPolicy::Newer
+    );
+    let is_merged = request.merge && request.retry.is_none() && request.moves_objects(archive);
+    if !(replaces && is_merged && archive.foreign()?.lacks_definition) {
+        return None;
+    }
+    let mut lost = Vec::new();
+    for property in there.properties().ok()? {
+        if !columns.properties.contains(&stored_name(&property.name)) {
+            lost.push(format!("`{}`", property.name));
+        }
+    }
+    if !columns.has_other_vectors && columns.named_vectors.is_empty() {
+        lost.push("any vector".to_owned());
+    } else if !columns.has_other_vectors {
+        let named = there.vectors().ok()?.named.into_iter();
+        let missing = named.filter(|name| !columns.named_vectors.contains(name));
+        lost.extend(missing.map(|name| format!("vector `{name}`")));
+    }
+    (!lost.is_empty()).then(|| {
+        format!(
+            "an overwritten object is replaced whole, and loses what the file lacks: {}; --on-conflict skip keeps existing objects",
+            lost.join(", ")
+        )
+    })
+}
+
+/// One sentence for each column that only the name of a folder has, such as `year=2024` of a partitioned table.
+pub(super) fn partitions(planned: &ArchivePlan) -> Vec<String> {
+    let Some(columns) = planned.archive.columns().filter(|it| !it.lines.is_empty()) else {
+        return Vec::new();
+    };
+    let names = planned
+        .request
+        .archive
+        .iter()
+        .rev()
+        .filter_map(|name| name.to_str());
+    let pairs = names
+        .enumerate()
+        .map(|(at, name)| (at, name.split_once('=')));
+    // The last name may be that of a file.
+    let pairs = pairs.filter(|(at, pair)| *at > 0 || pair.is_some());
+    pairs
+        .map_while(|(_, pair)| pair)
+        .filter(|(column, _)| !columns.properties.contains(&stored_name(column)))
+        .map(|(column, value)| {
+            format!("`{column}={value}` in the path is not restored; to keep `{column}`, export the table with its partition columns in the files")
+        })
+        .collect()
+}
