@@ -52,7 +52,7 @@ pub fn assert_hidden(world: &World) {
 
 #[test]
 fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_reads() {
-    let world = secret_world(60);
+    let world = secret_world(100);
     let mode = std::fs::metadata(world.at("a.key"))
         .unwrap()
         .permissions()

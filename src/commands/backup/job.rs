@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use crate::archive::{Archive, Outline, Selection, Trailer};
 use crate::commands::backup::lease::{self, Lease};
 use crate::commands::backup::lineage::Lineage;
-use crate::commands::backup::request::put_paper;
+use crate::commands::backup::papers::put_paper;
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{BackupOptions, DECRYPTED, archive_name};
 use crate::commands::backups::record;

@@ -13,6 +13,7 @@ mod job;
 mod lease;
 mod lineage;
 mod next_backup;
+mod papers;
 mod plan;
 mod replicas;
 mod request;

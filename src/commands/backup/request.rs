@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::Options;
-use crate::archive::encryption::{ENDING, encrypt_for};
-use crate::catalog::REPEATED;
 use crate::commands::backup::blocked_writes::{limit_of, note_limit};
-use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, BlockedUntil, KEEP_LAST};
+use crate::commands::backup::papers::put_paper;
+use crate::commands::backup::{BackupOptions, BlockedUntil, KEEP_LAST};
 use crate::commands::lookup;
 use crate::commands::request::{EncryptTo, Labels};
 use crate::commands::verify::stage;
@@ -100,24 +99,6 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
         return Ok(None);
     }
     put_paper(&*storage, state, (name, what), bytes).map(Some)
-}
-
-/// Writes a hidden file beside an archive, and returns its path. It is encrypted if the archive is, unless it is a mere mark.
-pub(super) fn put_paper(
-    storage: &dyn Storage,
-    state: &State,
-    (archive, what): (&str, &str),
-    bytes: &[u8],
-) -> Result<PathBuf> {
-    let mut name = format!(".{archive}.{what}");
-    match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED) {
-        Some(key) => {
-            name += ENDING;
-            storage.put(&name, &encrypt_for(&[key], bytes)?)?;
-        }
-        None => storage.put(&name, bytes)?,
-    }
-    Ok(storage.path(&name))
 }
 
 impl EncryptTo {

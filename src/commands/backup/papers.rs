@@ -1,0 +1,28 @@
+//! The hidden files beside an archive, such as its report.
+
+use std::path::PathBuf;
+
+use crate::archive::encryption::{ENDING, encrypt_for};
+use crate::catalog::REPEATED;
+use crate::commands::backup::ARCHIVE_KEY;
+use crate::error::Result;
+use crate::journal::State;
+use crate::storage::Storage;
+
+/// Writes a hidden file beside an archive, and returns its path. It is encrypted if the archive is, unless it is a mere mark.
+pub(super) fn put_paper(
+    storage: &dyn Storage,
+    state: &State,
+    (archive, what): (&str, &str),
+    bytes: &[u8],
+) -> Result<PathBuf> {
+    let mut name = format!(".{archive}.{what}");
+    match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED) {
+        Some(key) => {
+            name += ENDING;
+            storage.put(&name, &encrypt_for(&[key], bytes)?)?;
+        }
+        None => storage.put(&name, bytes)?,
+    }
+    Ok(storage.path(&name))
+}
