@@ -41,6 +41,13 @@ fn a_differential_stores_the_changes_and_every_reader_gets_the_whole_state() {
     for format in ["--format jsonl", "--format parquet"] {
         let (world, base) = with_base(format);
         change(world.store(), 1);
+        let plan = world.run(&format!("{NIGHT} {format} --dry-run --json"));
+        let plan = line(&plan.with(0), "plan");
+        assert_eq!(
+            [&plan["new_or_changed_objects"], &plan["deleted_objects"]],
+            [7, 2],
+            "{plan}"
+        );
         let made = world
             .run(&format!("{NIGHT} {format} --verify --metrics-file m.prom"))
             .with(0);

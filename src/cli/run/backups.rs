@@ -207,7 +207,10 @@ async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
     if let Some(verification) = &archived.verification {
         plan.field("last verified", verification.time);
     }
-    plan.field("type", &entry.contents);
+    plan.field(
+        "type",
+        changes.map_or(entry.contents.as_str(), |_| "differential"),
+    );
     for (name, value) in [
         ("selection", &entry.selection),
         ("cluster", &entry.cluster),

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::encryption::Recipients;
-use crate::archive::{Archive, Base, Format, Workspace, tenants_hash};
+use crate::archive::{Archive, Base, BaseIndex, Format, Workspace, tenants_hash};
 use crate::catalog::is_differential;
 use crate::commands::backups::{Archived, Listing, Status};
 use crate::commands::lookup;
@@ -102,6 +102,8 @@ impl Lineage {
 
     pub fn describe(&self, plan: &mut Plan) {
         if let Some(base) = &self.base {
+            let types = plan.fields.iter_mut().filter(|(name, _)| name == "type");
+            types.for_each(|(_, words)| *words = "differential".to_owned());
             let words = format!("{}; only what differs from it is stored", base.name);
             plan.typed("base", words, base.name.as_str());
         }
@@ -111,6 +113,29 @@ impl Lineage {
         }
         if let Some(recipients) = &self.recipients {
             plan.typed("encrypted for", recipients, recipients.names());
+        }
+    }
+
+    /// The index of the base; the inner error says why it cannot be had.
+    pub fn index_of(
+        &self,
+        session: &Session,
+        storage: &Arc<dyn Storage>,
+        base: &Base,
+    ) -> Result<Result<BaseIndex, String>> {
+        let archive = match open_base(storage, base)? {
+            Ok(archive) => archive,
+            Err(why) => return Ok(Err(why)),
+        };
+        let copy = self.index_copy(session, &**storage)?;
+        match archive.index(&copy) {
+            Err(error) if error.kind() == Kind::Unauthorised && archive.is_encrypted() => {
+                Ok(Err(format!(
+                    "the index of `{}` is encrypted, and the state folder has no copy of it; keep that folder, or pass --index-key",
+                    base.name
+                )))
+            }
+            index => index.map(Ok),
         }
     }
 

@@ -244,7 +244,8 @@ impl Operation for BackupOperation<'_> {
             .await?;
         let (name, fate) = (&request.collection, "named in the archive");
         super::source::describe_aliases(session, client, name, fate, &mut plan).await?;
-        let sampled = (selected, selection.of_each_object());
+        let stored = differential::preview(self, planned, &mut plan).await?;
+        let sampled = (stored.or(selected), selection.of_each_object());
         describe_size(session, request, (client, seen), sampled, &mut plan).await;
         session.show_plan(&plan);
         check_destination(self.storage.check_permitted(), self.destination_flag)

@@ -4,6 +4,7 @@
 //! changed if its time is another one, whatever any clock says. The result is three lists in the workspace; the objects pass
 //! then reads the wanted objects by their ids. An object of the base that is outdated and not read again is deleted.
 
+mod preview;
 mod wanted;
 
 use std::collections::HashMap;
@@ -11,9 +12,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::{Base, BaseIndex, IndexWriter, Indexed, List};
+use crate::archive::{Base, IndexWriter, Indexed, List};
 use crate::commands::backup::job::Backup;
-use crate::commands::backup::lineage::{open_base, workspace};
+use crate::commands::backup::lineage::workspace;
 use crate::commands::backup::versions::{LiveVersion, hashed};
 use crate::commands::key_merge::{KeyMerge, Pair};
 use crate::count::{counted, grouped};
@@ -22,6 +23,8 @@ use crate::event::Event;
 use crate::format::Shape;
 use crate::job::Job;
 use crate::model::{Definition, Key};
+
+pub(super) use preview::preview;
 
 const FILE: &str = "survey";
 
@@ -134,25 +137,8 @@ impl Backup<'_> {
         workspace(&self.folder).save(FILE, &surveyed)
     }
 
-    fn index_of(&self, base: &Base) -> Result<Result<BaseIndex, String>> {
-        let archive = match open_base(&self.storage, base)? {
-            Ok(archive) => archive,
-            Err(why) => return Ok(Err(why)),
-        };
-        let copy = self.lineage.index_copy(self.session, &*self.storage)?;
-        match archive.index(&copy) {
-            Err(error) if error.kind() == Kind::Unauthorised && archive.is_encrypted() => {
-                Ok(Err(format!(
-                    "the index of `{}` is encrypted, and the state folder has no copy of it; keep that folder, or pass --index-key",
-                    base.name
-                )))
-            }
-            index => index.map(Ok),
-        }
-    }
-
     async fn compare_with(&self, base: &Base) -> Result<Surveyed> {
-        let index = match self.index_of(base)? {
+        let index = match self.lineage.index_of(self.session, &self.storage, base)? {
             Ok(index) => index,
             Err(why) => return Ok(Err(why)),
         };
@@ -177,7 +163,7 @@ impl Backup<'_> {
         while let Some((key, pair)) = pairs.next().await? {
             let state = State::of(key, pair, index.read_after);
             changes += u64::from(state.is_change());
-            if changes > base.objects / 4 {
+            if is_too_much(changes, base) {
                 let objects = grouped(base.objects);
                 return Ok(Err(format!(
                     "more than a quarter of the {objects} objects in `{}` have changed",
@@ -257,6 +243,11 @@ impl Backup<'_> {
         }
         Ok(())
     }
+}
+
+/// True if a full backup is the better archive.
+fn is_too_much(changes: u64, base: &Base) -> bool {
+    changes > base.objects / 4
 }
 
 /// True if a definition has at most gained properties. Otherwise objects may differ without a new update time.

@@ -1,0 +1,58 @@
+//! What a dry run says about a differential: the changes that the update times of active tenants show.
+
+use super::is_too_much;
+use crate::commands::backup::{BackupOperation, BackupPlan};
+use crate::commands::key_merge::{KeyMerge, Pair};
+use crate::commands::reconcile::InOrder;
+use crate::error::Result;
+use crate::event::Plan;
+use crate::job::Bounds;
+use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
+
+/// Adds the changes to the plan. Returns the number of objects to store; `None` if it is a full backup.
+pub(in crate::commands::backup) async fn preview(
+    backup: &BackupOperation<'_>,
+    planned: &BackupPlan,
+    plan: &mut Plan,
+) -> Result<Option<u64>> {
+    let (session, client, seen) = (backup.session, &backup.client, &planned.seen);
+    let Some(base) = &planned.lineage.base else {
+        return Ok(None);
+    };
+    let index = match planned.lineage.index_of(session, &backup.storage, base)? {
+        Ok(index) => index,
+        Err(why) => {
+            plan.field("becomes a full backup", why);
+            return Ok(None);
+        }
+    };
+    let keys = ReadPlan::choose(client, &planned.found.definition, Wanted::Keys)?;
+    let (name, active) = (backup.request.collection.clone(), seen.active().cloned());
+    let source = CollectionSource::new(client.clone(), name, active.collect(), keys);
+    let (source, policy) = (
+        source.only(planned.selection.clone()),
+        session.context().policy,
+    );
+    let live = InOrder::in_pages_of(
+        source.keys_at_once(),
+        &policy,
+        &source,
+        vec![Bounds::ALL_KEYS],
+    );
+    let mut pairs = KeyMerge::new(index.entries.after(None), live);
+    let (mut stored, mut deleted) = (0, 0);
+    while let Some((key, pair)) = session.stop.cuts_short(pairs.next()).await? {
+        match pair {
+            Pair::First(_) => deleted += u64::from(!seen.to_activate.contains(&key.tenant)),
+            Pair::Second(_) => stored += 1,
+            Pair::Both(old, now) => stored += u64::from(old.updated != now.updated),
+        }
+    }
+    plan.number("new or changed objects", stored)
+        .number("deleted objects", deleted);
+    if is_too_much(stored + deleted, base) {
+        plan.field("becomes a full backup", "more than a quarter has changed");
+        return Ok(None);
+    }
+    Ok(Some(stored))
+}
