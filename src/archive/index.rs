@@ -136,10 +136,12 @@ pub(super) fn merged(one: Entries, two: Entries) -> Entries {
     Entries(Box::new(std::iter::from_fn(next)))
 }
 
+/// Stores the file with a number, and returns its name.
+type Save<'a> = dyn FnMut(usize, &[u8]) -> Result<String> + Send + 'a;
+
 /// Cuts entries, which must come in order, into files.
 pub(crate) struct IndexWriter<'a> {
-    /// Stores the file with a number, and returns its name.
-    save: Box<dyn FnMut(usize, &[u8]) -> Result<String> + Send + 'a>,
+    save: Box<Save<'a>>,
     entries: Vec<Indexed>,
     files: Vec<IndexFile>,
 }

@@ -187,6 +187,25 @@ fn damage_in_a_base_is_found_and_costs_only_the_ranges_that_it_touches() {
 }
 
 #[test]
+fn damage_in_a_base_marks_it_and_the_hint_names_an_archive_that_does_not_need_it() {
+    let world = World::with(100);
+    let full = world.run("col backup Article -o b").with(0).path();
+    world.store().advance_clock(Duration::from_secs(5));
+    let [base, _, last] = [(); 3].map(|()| world.run(NIGHT).with(0).path());
+    flip(
+        &files_below(&world.path().join(&base).join("objects"))[0],
+        40,
+    );
+    world
+        .run(&format!("col verify {}", last.display()))
+        .with(13);
+    let states = Vec::from_iter(listed(&world).iter().map(|it| it["status"].clone()));
+    assert_eq!(states, ["complete", "damaged", "incomplete", "damaged"]);
+    let refused = world.run(&format!("col restore {} --name Back", last.display()));
+    assert_says(&refused.with(13), &name_of(&full));
+}
+
+#[test]
 fn retention_keeps_the_base_of_an_empty_differential_and_deletes_it_after_the_last_one() {
     let (world, base) = with_base("");
     for _ in 0..2 {

@@ -247,8 +247,12 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
             seal
         );
     }
+    // Nobody has shown the new key yet.
+    let newest = night("--encrypt-to @b.pub").path();
+    assert_eq!(files(), [&tried, &last_of_a, &newest].map(|it| name_of(it)));
     let newest = night("--encrypt-to @b.pub --decrypt-with b.key").path();
     assert_eq!(files(), [name_of(&newest)]);
+    assert_says(&night("--format jsonl"), "is not encrypted");
 }
 
 #[test]

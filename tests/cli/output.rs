@@ -98,6 +98,9 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     world.run_killed(words, 3, page, Moment::Before);
     let job = world.unfinished().unwrap();
     world.store().fill("Other", 3, 4, 1);
+    std::fs::write(world.at("phrase"), "a long phrase of several words").unwrap();
+    let recipient = world.run("key new other").with(0).stdout;
+    let recipient = recipient.trim();
     let mut ends = vec![incomplete];
     for words in [
         "col backup Article Other -o both".to_owned(),
@@ -119,6 +122,9 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
         "backups check --from whole".to_owned(),
         "backups prune --from whole --dry-run".to_owned(),
         "backups drill --from whole --same-cluster".to_owned(),
+        "key new key".to_owned(),
+        "col backup Other -o hidden --passphrase-file phrase".to_owned(),
+        format!("backups rekey --from hidden --passphrase-file phrase --encrypt-to {recipient}"),
         "col ls".to_owned(),
         "col show Article Other".to_owned(),
         "health".to_owned(),

@@ -21,7 +21,7 @@ const KEY: &str = "key";
 // The commands below `backups` and `key`. A doc comment would replace the description of that command.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum AddedCommand {
-    Drill(DrillArgs),
+    Drill(Box<DrillArgs>),
     Rekey(RekeyArgs),
     #[command(skip)]
     Key(KeyCommand),

@@ -14,6 +14,7 @@ use super::super::render::render_table;
 use super::drill::{self, Drills, RequiredDrills};
 use super::{Done, GRACE, Run, runs};
 use crate::archive::Outline;
+use crate::catalog::is_differential;
 use crate::commands::{
     self, Archived, CheckedCollection, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope,
     Session, Verdict, apart, minute,
@@ -122,6 +123,7 @@ fn cells(archived: &Archived, last: &str) -> Vec<String> {
 
 fn holds(archived: &Archived) -> &str {
     match archived.entry.selection.is_empty() {
+        true if is_differential(&archived.entry.file) => "differential",
         true => &archived.entry.contents,
         false => "a part",
     }
@@ -136,7 +138,7 @@ fn holds_with(
 ) -> String {
     let changes = changes.map(|it| format!("+{} -{}", grouped(it.stored), grouped(it.deleted)));
     let words = [
-        Some(holds(archived).to_owned()).filter(|it| changes.is_none() || it != "full"),
+        Some(holds(archived).to_owned()).filter(|it| changes.is_none() || it != "differential"),
         changes.map(|changes| format!("differential {changes}")),
         features.is_base().then(|| "base".to_owned()),
         features.encryption.as_ref().map(|_| "encrypted".to_owned()),

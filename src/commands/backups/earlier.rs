@@ -13,7 +13,7 @@ use crate::commands::backups::archived::{Archived, entry, entry_at, split_name, 
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::Result;
-use crate::storage::{self, Storage};
+use crate::storage::{self, Staging, Storage};
 
 /// The number of archives that are opened for a warning.
 const MOST_OPENED: usize = 60;
@@ -112,6 +112,11 @@ impl Folder {
         archived.status().is_good().then_some(archived.entry)
     }
 
+    fn is_encrypted(&self, entry: &Entry) -> bool {
+        let [_, report] = Staging::of(&*self.storage, &entry.file).reports();
+        self.names.contains(&report)
+    }
+
     /// Those of them that can replace `later`.
     fn of_group_before(&self, later: &Entry, most: usize) -> impl Iterator<Item = Entry> + use<'_> {
         let (start, group) = (stamp(later.timestamp), later.group());
@@ -125,8 +130,8 @@ fn folder_of(archive: &Path) -> &Path {
     archive.parent().unwrap_or(Path::new(""))
 }
 
-/// Warns about each of these archives that has lost most of its objects, and returns them. What cannot be read is no
-/// reason for a warning.
+/// Warns about each of these archives that has lost most of its objects, and returns them. Also warns if a new one
+/// is no longer encrypted. What cannot be read is no reason for a warning.
 pub(crate) fn warn_of_shrinkage(
     session: &Session,
     archives: &[PathBuf],
@@ -139,7 +144,16 @@ pub(crate) fn warn_of_shrinkage(
         if let Some(folder) = folder.or_insert_with_key(|path| Folder::read(session, path).ok())
             && let Ok(later) = entry_at(&folder.storage, path)
         {
-            let earlier = folder.of_group_before(&later, MOST_OPENED);
+            let mut earlier = folder.of_group_before(&later, MOST_OPENED).peekable();
+            if let Some(last) = earlier.peek().filter(|it| folder.is_encrypted(it))
+                && baseline == Baseline::Previous
+                && !folder.is_encrypted(&later)
+            {
+                session.warn(&format!(
+                    "`{}` is not encrypted, and `{}` is; was --encrypt-to or --passphrase-file left out?",
+                    later.file, last.file
+                ));
+            }
             found.extend(Shrinkage::of(&later, earlier, baseline));
         }
     }

@@ -33,9 +33,12 @@ pub(super) fn for_their_keys(
             .map(|at| (*at, why.to_owned())),
     );
     let current = good.last().and_then(|at| recipients(*at));
+    // A key file is of use only if somebody has the key.
+    let mut decrypted = good.iter().filter(is_readable);
+    let proven = current.filter(|_| decrypted.any(|at| recipients(*at) == current));
     let last_of_each = good.iter().filter_map(|at| Some((recipients(*at)?, *at)));
     for (earlier, at) in last_of_each.collect::<BTreeMap<&Recipients, usize>>() {
-        let is_rekeyed = current.zip(outline(at));
+        let is_rekeyed = proven.zip(outline(at));
         let is_rekeyed = is_rekeyed.is_some_and(|(now, it)| it.key_files.contains(&now.key_file()));
         if current != Some(earlier) && !is_rekeyed {
             kept.push((at, format!("the last archive for {earlier}")));

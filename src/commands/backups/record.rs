@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, Verification};
 use crate::commands::backups::archived::entry;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::storage::{self, hurried};
 
 /// Records the result of a verification beside one of our archives.
@@ -28,6 +28,9 @@ pub(in crate::commands) fn verified_with(
     if !archive.is_ours() {
         return Ok(());
     }
+    if !is_good {
+        blame_base(archive)?;
+    }
     let (storage, name) = archive.place();
     let earlier = Verification::of(&**storage, name, archive.hash())?;
     if earlier.as_ref().is_some_and(|it| it.differs_from_source) {
@@ -40,10 +43,21 @@ pub(in crate::commands) fn verified_with(
 
 /// Records that a new archive differs from its collection.
 pub(in crate::commands) fn differs(archive: &Archive) -> Result<()> {
+    blame_base(archive)?;
     let (storage, name) = archive.place();
     let mut found = Verification::new(archive.hash(), false, Timestamp::now());
     found.differs_from_source = true;
     found.save(&**storage, name)
+}
+
+/// The base of a damaged differential, if the damage is there. No other differential of it would help.
+pub(in crate::commands) fn damaged_base(archive: &Archive) -> Option<Archive> {
+    let is_damaged = |base: &Archive| base.verify().is_err_and(|it| it.kind() == Kind::Difference);
+    archive.base().ok().flatten().filter(is_damaged)
+}
+
+fn blame_base(archive: &Archive) -> Result<()> {
+    damaged_base(archive).map_or(Ok(()), |base| verified(&base, false))
 }
 
 /// Adds a new archive to the catalogue file at its destination, unless it has features, which an entry cannot express.

@@ -5,7 +5,6 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::archive::Archive;
 use crate::catalog::Entry;
 use crate::commands::backups::{SAME_COMMAND, minute, next_older, reading, record};
 use crate::commands::backups::{replace_archives, use_archive};
@@ -148,10 +147,7 @@ impl RestoreOperation<'_> {
             .zip(&self.group.parts)
             .filter(|(member, _)| is_found(*member))
         {
-            // No other differential of a damaged base would help.
-            let is_broken =
-                |base: &Archive| base.verify().is_err_and(|it| it.kind() == Kind::Difference);
-            let base = part.archive.base().ok().flatten().filter(is_broken);
+            let base = record::damaged_base(&part.archive);
             let archive = base.as_ref().unwrap_or(&part.archive);
             let path = archive.path();
             if !session.is_dry_run

@@ -213,23 +213,23 @@ impl Envelope {
 
     /// The index of a base, from the folder `copy` if that has it.
     pub(in crate::archive) fn index(self: Arc<Self>, copy: &Path) -> Result<BaseIndex> {
+        type Load = dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync;
         let path = self.manifest.index.clone();
         let path = path.ok_or_else(|| damaged("it has no index"))?;
         let (copy, encryption) = (Local::at(copy), &self.outline.features.encryption);
-        let load: Box<dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync> =
-            if copy.exists(file_name(&path))? {
-                Box::new(move |path| {
-                    let bytes = read_bytes(&copy, file_name(path), MAX_CONTENTS as u64)?;
-                    bytes.ok_or_else(|| damaged(format!("the local copy of `{path}` is missing")))
-                })
-            } else {
-                let index_key = encryption.as_ref().and_then(|it| it.index_key.as_deref());
-                let key = match index_key.and_then(keyring::known) {
-                    Some(key) => Some(key),
-                    None => self.key()?,
-                };
-                Box::new(move |path| self.content(path, key.as_ref()))
+        let load: Box<Load> = if copy.exists(file_name(&path))? {
+            Box::new(move |path| {
+                let bytes = read_bytes(&copy, file_name(path), MAX_CONTENTS as u64)?;
+                bytes.ok_or_else(|| damaged(format!("the local copy of `{path}` is missing")))
+            })
+        } else {
+            let index_key = encryption.as_ref().and_then(|it| it.index_key.as_deref());
+            let key = match index_key.and_then(keyring::known) {
+                Some(key) => Some(key),
+                None => self.key()?,
             };
+            Box::new(move |path| self.content(path, key.as_ref()))
+        };
         let head: IndexHead = parse(&load(&path)?, &path)?;
         Ok(BaseIndex {
             read_after: head.read_after,
