@@ -72,7 +72,8 @@ impl<'a> ReadCounts<'a> {
         let (client, name) = (self.client, self.name);
         client.clear_evidence(name);
         self.before = None;
-        if client.checks_replicas(name) && !client.lists_each_node() && !client.is_blocked(name) {
+        let is_of_use = client.counts_majority() || !client.lists_each_node();
+        if client.checks_replicas(name) && is_of_use && !client.is_blocked(name) {
             self.before = Some(self.counts().await?);
         }
         Ok(())
@@ -109,9 +110,18 @@ impl<'a> ReadCounts<'a> {
         }
         let evidence = client.evidence(name);
         if !evidence.needs_count && !evidence.is_unchecked {
+            let differs = |listed, count| evidence.misses_a_node(listed, count);
+            if evidence.deleted.is_some()
+                && let Counts::Differ(why) = self.compare_counts(&evidence, differs).await?
+            {
+                return Ok(self.stale(&format!(
+                    "{why}; do two addresses of nodes lead to the same one?"
+                )));
+            }
             return Ok(Finding::Settled(Some(Assurance::Proven)));
         }
-        let is_still = match self.compare_counts(&evidence).await? {
+        let differs = |listed, count| listed != count;
+        let is_still = match self.compare_counts(&evidence, differs).await? {
             Counts::Differ(why) => return Ok(self.stale(&why)),
             Counts::Equal => true,
             Counts::Moved => false,
@@ -130,7 +140,11 @@ impl<'a> ReadCounts<'a> {
         self.policy.apart().run("count objects", count).await
     }
 
-    async fn compare_counts(&mut self, evidence: &Evidence) -> Result<Counts> {
+    async fn compare_counts(
+        &mut self,
+        evidence: &Evidence,
+        differs: impl Fn(u64, u64) -> bool,
+    ) -> Result<Counts> {
         let after = match self.counts().await {
             // For example, a tenant was deleted or deactivated.
             Err(error) if error.kind() == self.client.role().refused() => return Ok(Counts::Moved),
@@ -145,7 +159,7 @@ impl<'a> ReadCounts<'a> {
         let still = counts.filter(|(_, (before, after))| before == after);
         let mut differing: Vec<(&Tenant, u64)> =
             still.map(|(tenant, (count, _))| (tenant, *count)).collect();
-        differing.retain(|(tenant, count)| listed(tenant) != *count);
+        differing.retain(|(tenant, count)| differs(listed(tenant), *count));
         let has_moved = *before != after;
         if let Some(suspects) = self.suspects.as_ref().filter(|_| has_moved) {
             // Among many tenants with writers, some have as many insertions as deletions during every read.

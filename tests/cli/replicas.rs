@@ -306,11 +306,38 @@ fn too_few_addresses_and_those_of_another_cluster_are_refused() {
         .run(&format!("col backup Article {first} {first}/v1"))
         .with(2);
     assert_says(&twice, "2 different nodes, not 1");
+    let by_name = first.replace("127.0.0.1", "localhost");
+    let words = format!("col backup Article {first} {by_name}");
+    assert_says(
+        &cluster.world.run(&words).with(2),
+        "2 different nodes, not 1",
+    );
     let foreign = cluster
         .world
         .run(&format!("col backup Article {}", other.node_urls()))
         .with(2);
     assert_says(&foreign, "is not a node of the cluster");
+}
+
+#[test]
+fn two_addresses_of_a_stale_node_are_no_majority() {
+    let cluster = Cluster::new(USUAL);
+    cluster.miss(|store| store.fill("Article", 3, 4, 2));
+    let urls = [&cluster.world, &cluster.nodes[STALE - 1]].map(|it| it.sandbox.url());
+    let flags = format!(
+        "--node-url {} --node-url {} --retry-for 1s",
+        urls[0], urls[1]
+    );
+    for words in [
+        "col backup Article",
+        "col clear Article --backup-to kept --force",
+        "col copy Article Other",
+        MOVE,
+    ] {
+        let ended = cluster.world.run(&format!("{words} {flags}")).with(5);
+        assert_says(&ended, "lead to the same one");
+        assert_eq!(cluster.store().dump("Article").len(), 63);
+    }
 }
 
 #[test]

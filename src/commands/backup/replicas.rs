@@ -71,7 +71,8 @@ impl Backup<'_> {
             return record.set(Some(Assurance::OneReplica));
         }
         let evidence = client.evidence(name);
-        let has_all_ids = !evidence.needs_count && self.resumed == 0;
+        let misses_a_node = counted.is_some_and(|count| evidence.misses_a_node(read, count));
+        let has_all_ids = !evidence.needs_count && self.resumed == 0 && !misses_a_node;
         let is_counted =
             counted == Some(read) && client.counts_majority() && evidence.lacking.is_none();
         if !evidence.is_unchecked && (has_all_ids || is_counted) {

@@ -4,6 +4,8 @@
 //! changed. Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
 //! because they could send the key to another host.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime};
@@ -151,6 +153,17 @@ impl Client {
             nodes,
             ..self
         })
+    }
+
+    /// The socket addresses of the server, each with the path; none if its name is unknown here, or if other servers
+    /// may have them too: a proxy resolves names itself, and a gateway on port 80 or 443 tells servers apart by their names.
+    pub(in crate::weaviate) async fn sockets(&self) -> BTreeSet<(SocketAddr, String)> {
+        let base = self.base.clone();
+        let found = tokio::task::spawn_blocking(move || base.socket_addrs(|| None)).await;
+        let found = found.into_iter().flatten().flatten();
+        let is_direct = |it: &SocketAddr| self.proxy.is_none() && ![80, 443].contains(&it.port());
+        let with_path = |it| (it, self.base.path().to_owned());
+        found.filter(is_direct).map(with_path).collect()
     }
 
     /// A new client for the same server that may continue while replicas are missing. It shares what this one knows

@@ -90,8 +90,9 @@ impl Client {
         };
         let members = self.node_addresses().await?;
         let needed = members.len().max(settings.factor) - settings.factor + settings.majority();
-        if self.nodes.len() < needed {
-            let (given, address) = (self.nodes.len(), self.address());
+        let given = self.different_nodes().await;
+        if given < needed {
+            let address = self.address();
             let message = format!(
                 "a majority of the replicas of `{name}` at {address} needs the addresses of {needed} different nodes, not {given}"
             );
@@ -114,6 +115,17 @@ impl Client {
             }
         }
         Ok(())
+    }
+
+    /// The number of addresses of nodes, where names with a socket address in common count once.
+    async fn different_nodes(&self) -> usize {
+        let (mut seen, mut count) = (BTreeSet::new(), 0);
+        for node in &self.nodes {
+            let sockets = node.sockets().await;
+            count += usize::from(seen.is_disjoint(&sockets));
+            seen.extend(sockets);
+        }
+        count
     }
 
     /// The names of the shards; empty if they are tenants, or if the key may not list them.

@@ -44,6 +44,8 @@ pub(crate) struct Evidence {
     pub listed: BTreeMap<Tenant, u64>,
     /// True if some page had only the ids of the replica that answered, so that only a count can show missing objects.
     pub needs_count: bool,
+    /// Set if pages had the ids from the address of each node: how many of these ids belong to deleted objects.
+    pub deleted: Option<u64>,
     /// True if the versions of some page could not be compared with those of other replicas.
     pub is_unchecked: bool,
     /// True if a replica had missed a write from before this run.
@@ -52,6 +54,14 @@ pub(crate) struct Evidence {
     pub was_ever_stale: bool,
     /// Set if a replica still lacks objects, with the reason. Then the count of the majority may be too low.
     pub lacking: Option<String>,
+}
+
+impl Evidence {
+    /// True if the majority counts more objects than all addresses of nodes have listed. Then some of them lead to the
+    /// same node.
+    pub fn misses_a_node(&self, listed: u64, count: u64) -> bool {
+        self.deleted.is_some_and(|deleted| count > listed + deleted)
+    }
 }
 
 /// A collection with more than one replica.

@@ -104,6 +104,7 @@ impl Client {
         }
         let last = last.or(ids.last().copied());
         page.keys().for_each(|key| _ = ids.remove(&key.id));
+        let asked = ids.len();
         let read = self
             .add_by_id(collection, &mut page, request, ids, plan)
             .await?;
@@ -113,6 +114,9 @@ impl Client {
         {
             let mut evidence = collection.evidence.lock();
             evidence.needs_count |= !has_all_ids;
+            if self.lists_each_node() && self.counts_majority() {
+                *evidence.deleted.get_or_insert(0) += (asked - read.len()) as u64;
+            }
             let has_missed = read.iter().any(was_missed);
             evidence.was_ever_stale |= was_stale || has_missed;
             // With `DeleteOnConflict` no read repairs a replica, so this sign would never go away.
