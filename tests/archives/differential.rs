@@ -189,7 +189,10 @@ fn damage_in_a_base_is_found_and_costs_only_the_ranges_that_it_touches() {
 #[test]
 fn damage_in_a_base_marks_it_and_the_hint_names_an_archive_that_does_not_need_it() {
     let world = World::with(100);
-    let full = world.run("col backup Article -o b").with(0).path();
+    let full = world
+        .run("col backup Article -o b --format jsonl")
+        .with(0)
+        .path();
     world.store().advance_clock(Duration::from_secs(5));
     let [base, _, last] = [(); 3].map(|()| world.run(NIGHT).with(0).path());
     flip(

@@ -143,7 +143,7 @@ const ROWS: [Row; 19] = [
         code: 14,
         how: "an archive of a version to come",
         reach: newer_version,
-        says: "error: `future.json`: the archive has version `2.0`; this program reads versions 1.0 and 1.1\n  \
+        says: "error: `future.json`: the archive has version `2.0`; this program reads versions 1.0 and 1.1, and folders of version 2.0\n  \
                hint: use the version of elysiactl that wrote it, or a newer one\n",
     },
     Row {

@@ -73,7 +73,8 @@ fn every_help_has_valid_examples_before_its_flags() {
     // Removes the part that a shell would interpret.
     fn typed_example(example: &str) -> Result<(), Refusal> {
         let words = example.split(['|', '>']).next().unwrap_or_default();
-        typed(words.trim_start_matches("elysiactl ")).map(|_| ())
+        let words = words.split_whitespace().map(OsString::from);
+        CommandLine::parse(words, &Environment::of([("", ""); 0])).map(|_| ())
     }
     check(&mut command(), "");
 }

@@ -130,8 +130,9 @@ fn as_folder(args: &BackupArgs, what: &str) -> Result<BackupArgs> {
 
 /// What `--append-only` says, or the profile if the command `has_destination`.
 pub(super) fn is_append_only(run: &Run, ends: &Connections, has_destination: bool) -> Result<bool> {
+    let args: AppendFlags = run.line.added()?;
     match &ends.main.profile {
-        _ if run.line.added::<AppendFlags>()?.append_only => Ok(true),
+        _ if args.append_only => Ok(true),
         Some(name) if has_destination => profile::is_append_only(name, &run.environment),
         _ => Ok(false),
     }

@@ -11,7 +11,7 @@ use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal};
 use crate::commands::backups::archived::{Archived, Status};
 use crate::commands::backups::listing::{Listing, in_parallel};
 use crate::commands::backups::runs::prune_runs;
-use crate::commands::backups::{Scope, kept, open};
+use crate::commands::backups::{Scope, open, protected};
 use crate::commands::session::Session;
 use crate::error::{IoContext as _, Result};
 use crate::storage::{Storage, is_locked, old_revisions};
@@ -178,7 +178,7 @@ fn judge(
         {
             fates[at] = Fate::Needed("newer archives are empty".to_owned());
         }
-        for (at, why) in kept::for_their_keys(&archives, places, &outlines) {
+        for (at, why) in protected::for_their_keys(&archives, places, &outlines) {
             if fates[at] == Fate::Deleted {
                 fates[at] = Fate::Needed(why);
             }
@@ -206,7 +206,7 @@ fn judge(
         .iter()
         .zip(&fates)
         .filter(|it| *it.1 == Fate::Deleted);
-    let bases = kept::bases(
+    let bases = protected::bases(
         &outlines,
         &unreadable,
         &deleted.map(|it| it.0.entry.file.as_str()).collect(),
@@ -362,7 +362,7 @@ pub fn prune(
         let removed = left.and_then(|it| {
             remove_all(
                 &others,
-                kept::bases(&it.outlines, &it.unreadable, &BTreeSet::new()),
+                protected::bases(&it.outlines, &it.unreadable, &BTreeSet::new()),
             )
         });
         outcome = outcome.and(removed);
