@@ -65,6 +65,7 @@ fn is_read(sources: &str, id: &str) -> bool {
         "args",
         "self",
         "typed",
+        "flags",
         "foreign",
         "tuning",
         "resume",
