@@ -46,13 +46,14 @@ fn struct_of(sources: &str, path: &str, id: &str) -> Option<String> {
     })
 }
 
+/// The text with `args.id` in one piece, however its line is broken.
+fn closed_up(text: &str) -> String {
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    words.replace(" .", ".")
+}
+
 /// True if an item that knows the struct reads the field: another command may have a flag of the same name.
 fn is_read_of(sources: &str, owner: &str, id: &str) -> bool {
-    // `args.id`, however the line is broken.
-    let closed_up = |text: &str| {
-        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        words.replace(" .", ".")
-    };
     let variant = owner.trim_end_matches("Args");
     let of_variant = format!("{variant}(args) => args.{id}");
     let mut items = sources.split("\n}\n").filter(|item| item.contains(owner));
@@ -101,6 +102,7 @@ fn every_flag_is_used_by_the_program() {
     let mut all = Vec::new();
     leaves(&command, "", &mut all);
     let (sources, mut count) = (sources(), 0);
+    let whole = closed_up(&sources);
     for (path, leaf) in all {
         for arg in leaf.get_arguments() {
             let Some(long) = arg
@@ -118,7 +120,7 @@ fn every_flag_is_used_by_the_program() {
             let is_read = match struct_of(&sources, &path, id) {
                 Some(owner) => is_read_of(&sources, &owner, id),
                 // A flag of several commands may be read by its name.
-                None => is_read(&sources, id) || sources.contains(&format!("(\"{id}\")")),
+                None => is_read(&whole, id) || sources.contains(&format!("(\"{id}\")")),
             };
             assert!(is_read, "{path} --{long} is read by nobody");
         }
