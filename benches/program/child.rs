@@ -28,6 +28,10 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             let (client, lanes, limit) = (server.client().await?, lanes.parse()?, limit.parse()?);
             report(ceiling::discard(client, collection, lanes, limit, false)).await;
         }
+        ("list", []) => {
+            let client = server.client().await?;
+            report(ceiling::discard(client, collection, 1, 10_000, true)).await;
+        }
         ("load", [objects, dimensions]) => {
             let objects = objects.parse()?;
             let messages: Vec<_> = set(collection, objects, dimensions.parse()?)

@@ -30,6 +30,8 @@ pub struct DataSet {
     /// The vector index is built while the objects are stored.
     pub has_index: bool,
     pub replicas: u32,
+    /// Another revision has the same ids with other contents.
+    pub revision: u64,
 }
 
 impl DataSet {
@@ -46,7 +48,7 @@ impl DataSet {
 
     /// Requests of so many objects each, encoded: BatchObjects.
     pub fn batches(&self, size: usize) -> impl Iterator<Item = Bytes> + use<> {
-        let mut random = fastrand::Rng::with_seed(self.dimensions as u64);
+        let mut random = fastrand::Rng::with_seed(self.dimensions as u64 + self.revision);
         let (set, mut at) = (self.clone(), 0);
         std::iter::from_fn(move || {
             let end = (at + size as u64).min(set.objects);

@@ -16,7 +16,9 @@ mod child;
 mod data;
 mod formats;
 mod measure;
+mod nights;
 mod ours;
+mod program;
 mod reads;
 mod references;
 mod replicas;
@@ -61,16 +63,16 @@ struct Args {
     /// Objects of 1536 dimensions
     #[arg(long, default_value_t = 20_000)]
     d2: u64,
-    /// Objects that `catch-up` moves
+    /// Objects in the sandbox of `catch-up` and `long-night`
     #[arg(long, default_value_t = 5_000_000)]
     many: u64,
-    /// The program that `replicas` and `catch-up` run
+    /// The program that `replicas`, `catch-up`, `nights` and `long-night` run
     #[arg(long, default_value = "target/release/elysiactl")]
     program: PathBuf,
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, references, replicas, catch-up (comma-separated)
+    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, references, replicas, catch-up, nights, long-night (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',
@@ -159,7 +161,7 @@ async fn all(args: Args) -> Result<(), Failure> {
         settle,
     };
     let mut table = Table::default();
-    // The sandbox must go on serving while a child is waited for.
+    // The sandbox must keep serving while a child is waited for.
     let work = tokio::spawn(async move {
         let worked = run.everything(&mut table).await;
         run.clean_up().await?;
@@ -201,6 +203,7 @@ fn set(collection: &str, objects: u64, dimensions: usize) -> DataSet {
         ids: Ids::Random,
         has_index: false,
         replicas: 1,
+        revision: 0,
     }
 }
 
@@ -232,6 +235,9 @@ impl Run {
         }
         eprintln!("waiting {} s for the server to settle", self.settle);
         tokio::time::sleep(Duration::from_secs(self.settle)).await;
+        if wants("nights") {
+            self.begin_nights(table).await?;
+        }
         for round in 1..=self.args.rounds {
             eprintln!("round {round} of {}", self.args.rounds);
             if wants("read") {
@@ -251,6 +257,12 @@ impl Run {
             }
             if wants("catch-up") {
                 self.catch_up(table)?;
+            }
+            if wants("nights") {
+                self.nights(table, round)?;
+            }
+            if wants("long-night") {
+                self.long_night(table).await?;
             }
         }
         // Apart: what is read while a server still sorts what was written is no measure of reading.

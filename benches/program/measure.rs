@@ -76,7 +76,7 @@ pub async fn report_with<E: std::fmt::Display>(
 }
 
 /// The bytes of a file, or of all files in a folder.
-fn size(path: &Path) -> u64 {
+pub fn size(path: &Path) -> u64 {
     match std::fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| size(&entry.path())).sum(),
         Err(_) => std::fs::metadata(path).map_or(0, |about| about.len()),

@@ -1,13 +1,8 @@
 //! What replicas and versions cost. These rows run the program itself, because the library has no `--consistency`.
 
-use std::io::{BufRead, BufReader};
-use std::path::Path;
-use std::process::{Command, Stdio};
-
 use crate::data::DataSet;
-use crate::measure::{self, Measured};
 use crate::table::Table;
-use crate::{Failure, Run, Server, set};
+use crate::{Failure, Run, set};
 
 /// The collection with three replicas.
 pub fn replicated(objects: u64) -> DataSet {
@@ -38,44 +33,10 @@ impl Run {
 
     /// A move of many small objects in the program's own sandbox. What matters is the peak of its memory.
     pub fn catch_up(&self, table: &mut Table) -> Result<(), Failure> {
-        let mut sandbox = Command::new(&self.args.program)
-            .args(["sandbox", "--json", "--port", "0", "--dims", "4"])
-            .args(["--objects", &self.args.many.to_string()])
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let mut output = BufReader::new(sandbox.stdout.take().ok_or("no output")?);
-        let measured = server_in(&mut output).and_then(|server| {
-            let words = "col copy Article Moved --block-writes --block-writes-at-most 1h";
-            self.run_program(&server, words)
-        });
-        sandbox.kill()?;
-        sandbox.wait()?;
-        table.add("copy with catch-up, sandbox", "", 0.0, measured?);
+        let sandbox = self.large_sandbox()?;
+        let words = "col copy Article Moved --block-writes --block-writes-at-most 1h";
+        let measured = self.run_program(&sandbox.server, words)?;
+        table.add("copy with catch-up, sandbox", "", 0.0, measured);
         Ok(())
     }
-
-    /// Runs the program in a new folder.
-    fn run_program(&self, server: &Server, words: &str) -> Result<Measured, Failure> {
-        let folder = tempfile::tempdir_in(&self.folder)?;
-        let mut command = Command::new(Path::new(&self.args.program).canonicalize()?);
-        command
-            .args(words.split(' '))
-            .args(["--url", &server.url, "--grpc-url", &server.grpc])
-            .args(["--quiet", "--state-dir", "state"])
-            .current_dir(folder.path())
-            .stdout(Stdio::null());
-        measure::program(command, &folder.path().join("metrics.prom"))
-    }
-}
-
-/// The addresses that a sandbox prints when it is ready.
-fn server_in(output: &mut impl BufRead) -> Result<Server, Failure> {
-    let mut line = String::new();
-    output.read_line(&mut line)?;
-    let ready: serde_json::Value = serde_json::from_str(&line)?;
-    let address = |name: &str| ready[name].as_str().map(str::to_owned).ok_or("no address");
-    Ok(Server {
-        url: address("url")?,
-        grpc: address("grpc_url")?,
-    })
 }

@@ -66,7 +66,7 @@ impl fmt::Display for Table {
             };
             writeln!(
                 f,
-                "| {} | {:.0} | {slowest:.0} to {fastest:.0} | {:.2} | {share} | {goal} | {:.2} | {:.0} | {:.0} |",
+                "| {} | {:.0} | {slowest:.0} to {fastest:.0} | {:.2} | {share} | {goal} | {:.2} | {:.0} | {:.1} |",
                 row.name,
                 row.median(Measured::rate),
                 row.median(|measured| measured.seconds),
