@@ -6,6 +6,7 @@
 //! Ends never retry and never touch the journal: the engine does both.
 
 mod buffers;
+mod forward;
 mod group;
 mod mask;
 mod portion;
@@ -16,6 +17,7 @@ mod times;
 mod vector;
 
 pub(crate) use buffers::{Buffer, Buffers};
+pub(crate) use forward::with_begin;
 pub use group::{Group, GroupBatch};
 pub use mask::{Mask, Masked, PropertiesOf};
 pub use portion::{Portion, TimeOuts};

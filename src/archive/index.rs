@@ -1,7 +1,7 @@
 //! An index: the key, the update time and the hash of objects, sorted by key, in files of a limited size.
 //!
-//! A file is a sequence of entries and ends with their BLAKE3 hash. An entry has the length and the name of its tenant, or
-//! one byte if the tenant is that of the entry before it, then the id, the time and the hash: 57 bytes in most cases.
+//! A file is a sequence of entries and ends with their BLAKE3 hash. An entry has a [packed key](PackedKeys), the time and
+//! the hash: 57 bytes in most cases.
 
 use std::sync::Arc;
 
@@ -9,15 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use super::trailer::KeyText;
 use crate::error::{Error, Kind, Result};
-use crate::format::Digester;
-use crate::model::{Key, ObjectId, Tenant, Times};
+use crate::format::{Digester, PackedKeys};
+use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit};
 
 /// The number of entries in a full file.
 const ENTRIES_PER_FILE: usize = 20_000;
-
-/// Stands for the length of a tenant's name if it is the same as before.
-const SAME_TENANT: u8 = u8::MAX;
 
 /// An object in an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -180,22 +177,10 @@ impl<'a> IndexWriter<'a> {
 }
 
 pub(super) fn encode(entries: &[Indexed]) -> Result<Vec<u8>> {
-    let (mut bytes, mut tenant) = (Vec::with_capacity(entries.len() * 57 + 32), &Tenant::NONE);
+    let mut bytes = Vec::with_capacity(entries.len() * 57 + 32);
+    let mut keys = PackedKeys::new();
     for entry in entries {
-        if entry.key.tenant == *tenant {
-            bytes.push(SAME_TENANT);
-        } else {
-            tenant = &entry.key.tenant;
-            let length = u8::try_from(tenant.as_str().len()).ok();
-            bytes.push(length.filter(|it| *it != SAME_TENANT).ok_or_else(|| {
-                Error::new(
-                    Kind::Incompatible,
-                    "the name of a tenant has more than 254 bytes",
-                )
-            })?);
-            bytes.extend_from_slice(tenant.as_str().as_bytes());
-        }
-        bytes.extend_from_slice(&entry.key.id.to_u128().to_be_bytes());
+        keys.write(&entry.key, &mut bytes)?;
         bytes.extend_from_slice(&entry.updated.to_le_bytes());
         bytes.extend_from_slice(&entry.hash);
     }
@@ -209,21 +194,13 @@ fn decode(bytes: &[u8]) -> Option<Vec<Indexed>> {
     if blake3::hash(body).as_bytes() != checksum {
         return None;
     }
-    let (mut entries, mut tenant) = (Vec::with_capacity(body.len() / 57), Tenant::NONE);
-    while let Some((length, mut rest)) = body.split_first() {
-        if *length != SAME_TENANT {
-            let name;
-            (name, rest) = rest.split_at_checked(usize::from(*length))?;
-            tenant = Tenant::named(std::str::from_utf8(name).ok()?);
-        }
-        let (id, rest) = rest.split_first_chunk()?;
+    let (mut entries, mut keys) = (Vec::with_capacity(body.len() / 57), PackedKeys::new());
+    while !body.is_empty() {
+        let (key, rest) = keys.read(body)?;
         let (updated, rest) = rest.split_first_chunk()?;
         let (hash, rest) = rest.split_first_chunk()?;
         entries.push(Indexed {
-            key: Key {
-                tenant: tenant.clone(),
-                id: ObjectId::from_u128(u128::from_be_bytes(*id)),
-            },
+            key,
             updated: i64::from_le_bytes(*updated),
             hash: *hash,
         });
@@ -235,6 +212,7 @@ fn decode(bytes: &[u8]) -> Option<Vec<Indexed>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::{ObjectId, Tenant};
 
     #[test]
     fn entries_are_read_as_written_from_any_key_and_damage_is_found() {

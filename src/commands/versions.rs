@@ -13,15 +13,14 @@ use std::path::{Path, PathBuf};
 
 use crate::commands::key_merge::{KeyStream, Next};
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::model::{Key, ObjectId, Tenant};
+use crate::format::PackedKeys;
+use crate::model::Key;
 use crate::sync::Mutex;
 
 /// The length and the checksum before each run, in bytes.
 const HEAD: usize = 4 + 8;
 /// The maximum number of versions in a run.
 const MAX_RUN: usize = 2_000;
-/// Stands for the length of a tenant's name if it is the same as before.
-const SAME_TENANT: u8 = u8::MAX;
 
 /// The version of an object that a job has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,7 +114,7 @@ impl Versions {
         let mut versions: Vec<(Key, Version)> = versions.into_iter().collect();
         versions.sort_by(|one, two| one.0.cmp(&two.0));
         for entries in versions.chunks(MAX_RUN) {
-            let bytes = encode(entries);
+            let bytes = encode(entries)?;
             let mut runs = self.runs.lock();
             let offset = runs.last().map_or(0, |run| run.end);
             self.file
@@ -186,47 +185,23 @@ impl Run {
     }
 }
 
-fn encode(entries: &[(Key, Version)]) -> Vec<u8> {
-    let (mut body, mut tenant) = (Vec::with_capacity(entries.len() * 25), &Tenant::NONE);
+fn encode(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
+    let (mut body, mut keys) = (Vec::with_capacity(entries.len() * 25), PackedKeys::new());
     for (key, version) in entries {
-        if key.tenant == *tenant {
-            body.push(SAME_TENANT);
-        } else {
-            // The name of a tenant has at most 64 bytes.
-            tenant = &key.tenant;
-            body.push(tenant.as_str().len() as u8);
-            body.extend(tenant.as_str().as_bytes());
-        }
-        body.extend(key.id.to_u128().to_be_bytes());
+        keys.write(key, &mut body)?;
         body.extend(version.number().to_le_bytes());
     }
     let (length, checksum) = ((body.len() as u32).to_le_bytes(), blake3::hash(&body));
-    [
-        &length[..],
-        &checksum.as_bytes()[..HEAD - length.len()],
-        &body,
-    ]
-    .concat()
+    let checksum = &checksum.as_bytes()[..HEAD - length.len()];
+    Ok([&length[..], checksum, &body].concat())
 }
 
 fn decode(mut body: &[u8]) -> Option<Vec<(Key, Version)>> {
-    let (mut entries, mut tenant) = (Vec::new(), Tenant::NONE);
-    while let Some((length, mut rest)) = body.split_first() {
-        if *length != SAME_TENANT {
-            let name;
-            (name, rest) = rest.split_at_checked(usize::from(*length))?;
-            tenant = Tenant::named(std::str::from_utf8(name).ok()?);
-        }
-        let (id, rest) = rest.split_first_chunk()?;
+    let (mut entries, mut keys) = (Vec::new(), PackedKeys::new());
+    while !body.is_empty() {
+        let (key, rest) = keys.read(body)?;
         let (version, rest) = rest.split_first_chunk()?;
-        let (tenant, id) = (
-            tenant.clone(),
-            ObjectId::from_u128(u128::from_be_bytes(*id)),
-        );
-        entries.push((
-            Key { tenant, id },
-            Version::of(i64::from_le_bytes(*version)),
-        ));
+        entries.push((key, Version::of(i64::from_le_bytes(*version))));
         body = rest;
     }
     Some(entries)
@@ -318,6 +293,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::model::{ObjectId, Tenant};
 
     fn all(mut reader: VersionReader<'_>) -> Vec<(Key, Version)> {
         std::iter::from_fn(|| reader.advance().unwrap()).collect()

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{Page, Vector, Visit, Walk, is_tenant_name};
+use super::{Page, Visit, Walk, is_tenant_name, with_begin};
 use crate::error::{Error, Kind, Result};
-use crate::model::{Definition, Key, Tenant, Times};
+use crate::model::{Definition, Tenant};
 
 /// The tenant with this name, for the objects of a collection. Refuses a collection that has tenants of its own.
 pub(crate) fn tenant_for_all(name: &str, source: &Definition) -> Result<Tenant> {
@@ -38,38 +38,8 @@ struct InTenant(Arc<dyn Walk>, Tenant);
 
 impl Walk for InTenant {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
-        let tenant = &self.1;
-        self.0.walk(&mut VisitInTenant { visit, tenant })
-    }
-}
-
-struct VisitInTenant<'a> {
-    visit: &'a mut dyn Visit,
-    tenant: &'a Tenant,
-}
-
-impl Visit for VisitInTenant<'_> {
-    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.visit.object(&key.in_tenant(self.tenant), times)
-    }
-
-    fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        self.visit.property(name, json)
-    }
-
-    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        self.visit.vector(name, vector)
-    }
-
-    fn end(&mut self) -> Result<()> {
-        self.visit.end()
-    }
-
-    fn needs_property(&self, name: &str) -> bool {
-        self.visit.needs_property(name)
-    }
-
-    fn needs_numbers(&self) -> bool {
-        self.visit.needs_numbers()
+        self.0.walk(&mut with_begin(visit, |visit, key, times| {
+            visit.object(&key.in_tenant(&self.1), times)
+        }))
     }
 }

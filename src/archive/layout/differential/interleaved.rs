@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::archive::layout::Taken;
 use crate::error::Result;
 use crate::model::{Key, Times};
-use crate::pipe::{Budget, Mask, Masked, Vector, Visit, Walk};
+use crate::pipe::{Budget, Mask, Masked, Vector, Visit, Walk, with_begin};
 
 /// Objects in the order in which they were added, which is that of their keys.
 #[derive(Default)]
@@ -72,49 +72,16 @@ struct Merged {
 
 impl Walk for Merged {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
-        let rest = &self.inserted[..];
-        let mut inserting = Inserting { visit, rest };
+        let mut inserted = self.inserted.iter().peekable();
         if let Some(base) = &self.base {
-            base.walk(&mut inserting)?;
+            base.walk(&mut with_begin(visit, |visit, key, times| {
+                while let Some(object) = inserted.next_if(|object| object.key < *key) {
+                    object.walk(visit)?;
+                }
+                visit.object(key, times)
+            }))?;
         }
-        let Inserting { visit, rest } = inserting;
-        rest.iter().try_for_each(|object| object.walk(visit))
-    }
-}
-
-/// Visits the objects of `rest` before the first object with a greater key.
-struct Inserting<'a> {
-    visit: &'a mut dyn Visit,
-    rest: &'a [Object],
-}
-
-impl Visit for Inserting<'_> {
-    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        while let Some((next, rest)) = self.rest.split_first().filter(|it| it.0.key < *key) {
-            next.walk(self.visit)?;
-            self.rest = rest;
-        }
-        self.visit.object(key, times)
-    }
-
-    fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        self.visit.property(name, json)
-    }
-
-    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        self.visit.vector(name, vector)
-    }
-
-    fn end(&mut self) -> Result<()> {
-        self.visit.end()
-    }
-
-    fn needs_property(&self, name: &str) -> bool {
-        self.visit.needs_property(name)
-    }
-
-    fn needs_numbers(&self) -> bool {
-        self.visit.needs_numbers()
+        inserted.try_for_each(|object| object.walk(visit))
     }
 }
 

@@ -1,0 +1,56 @@
+//! A sequence of keys as bytes, for the index of an archive and for the versions that a job records.
+//!
+//! A key has the length and the name of its tenant, or one byte if the tenant is that of the key before it, and then its id.
+
+use crate::error::{Error, Kind, Result};
+use crate::model::{Key, ObjectId, Tenant};
+
+/// Stands for the length of a tenant's name if it is the same as before.
+const SAME_TENANT: u8 = u8::MAX;
+
+/// Writes or reads the keys of one sequence, from its start.
+pub(crate) struct PackedKeys {
+    /// The tenant of the last key.
+    tenant: Tenant,
+}
+
+impl PackedKeys {
+    pub fn new() -> Self {
+        let tenant = Tenant::NONE;
+        PackedKeys { tenant }
+    }
+
+    /// Appends the next key to `bytes`.
+    pub fn write(&mut self, key: &Key, bytes: &mut Vec<u8>) -> Result<()> {
+        if key.tenant == self.tenant {
+            bytes.push(SAME_TENANT);
+        } else {
+            let name = key.tenant.as_str();
+            let length = u8::try_from(name.len()).ok();
+            bytes.push(length.filter(|it| *it != SAME_TENANT).ok_or_else(|| {
+                let message = "the name of a tenant has more than 254 bytes";
+                Error::new(Kind::Incompatible, message)
+            })?);
+            bytes.extend_from_slice(name.as_bytes());
+            self.tenant = key.tenant.clone();
+        }
+        bytes.extend_from_slice(&key.id.to_u128().to_be_bytes());
+        Ok(())
+    }
+
+    /// The key at the start of `bytes`, and the bytes after it; `None` if they start with no key.
+    pub fn read<'a>(&mut self, bytes: &'a [u8]) -> Option<(Key, &'a [u8])> {
+        let (length, mut rest) = bytes.split_first()?;
+        if *length != SAME_TENANT {
+            let name;
+            (name, rest) = rest.split_at_checked(usize::from(*length))?;
+            self.tenant = Tenant::named(std::str::from_utf8(name).ok()?);
+        }
+        let (id, rest) = rest.split_first_chunk()?;
+        let key = Key {
+            tenant: self.tenant.clone(),
+            id: ObjectId::from_u128(u128::from_be_bytes(*id)),
+        };
+        Some((key, rest))
+    }
+}
