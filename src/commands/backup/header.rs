@@ -246,7 +246,7 @@ impl Backup<'_> {
         Ok(())
     }
 
-    /// A differential is of no use without its base.
+    /// A differential cannot be restored without its base.
     fn check_base(&self) -> Result<()> {
         let Some(base) = self.differences()?.and(self.lineage.base.as_ref()) else {
             return Ok(());

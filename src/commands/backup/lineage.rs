@@ -148,7 +148,7 @@ impl Lineage {
     }
 }
 
-/// Opens the envelope of a base; the inner error says why it is of no use any more.
+/// Opens the envelope of a base; the inner error says why it cannot be used.
 pub(super) fn open_base(
     storage: &Arc<dyn Storage>,
     base: &Base,

@@ -222,7 +222,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The run that a typed command continues, with its start. Refuses to run beside one that is still at work.
+/// The run that a typed command continues, with its start. Refuses to run beside one that is still active.
 fn to_continue(
     driver: &Driver<'_>,
     key: &str,

@@ -129,7 +129,7 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage { doing });
         let surveyed = match self.session.stop.cuts_short(self.compare_with(base)).await {
             Err(error) if error.kind() == Kind::Difference => Err(format!(
-                "the index of `{}` is of no use: {error}",
+                "the index of `{}` cannot be read: {error}",
                 base.name
             )),
             surveyed => surveyed?,

@@ -1,7 +1,7 @@
 //! Which run writes archives of a collection, where the storage has conditional writes: one object with the id of its job.
 //!
 //! A run changes it from the value that it has judged. Of several runs that do so at the same moment exactly one succeeds, and
-//! neither clocks nor listings decide. The lease of the job that is named there says whether its run is still at work.
+//! neither clocks nor listings decide. The lease of the job that is named there says whether its run is still active.
 
 use std::sync::Arc;
 

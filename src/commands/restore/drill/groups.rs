@@ -39,7 +39,7 @@ pub(crate) fn drill_groups(
         }
         for (name, target) in links.iter().filter(|(_, it)| known.insert(it.clone())) {
             match find(target) {
-                // The drill of its group is refused; the others go on.
+                // The drill of its group is refused; the others continue.
                 Err(error) if error.kind() == Kind::NotFound => continue,
                 found => paths.extend(found?),
             }
