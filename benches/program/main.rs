@@ -161,13 +161,11 @@ async fn all(args: Args) -> Result<(), Failure> {
         settle,
     };
     let mut table = Table::default();
-    // The sandbox must keep serving while a child is waited for.
-    let work = tokio::spawn(async move {
-        let worked = run.everything(&mut table).await;
-        run.clean_up().await?;
-        worked.map(|()| table)
-    });
-    println!("{}", work.await??);
+    // Not in a task: a worker that waits for a child may be the one that would serve the sandbox.
+    let worked = run.everything(&mut table).await;
+    run.clean_up().await?;
+    worked?;
+    println!("{table}");
     Ok(())
 }
 
