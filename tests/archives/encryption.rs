@@ -331,14 +331,18 @@ fn no_changed_byte_of_a_base_or_a_differential_is_accepted_without_a_key() {
                 found.is_ok_and(|it| it.is_some_and(|it| it.verify().is_ok()))
             };
             assert!(is_accepted());
+            let mut flips = 0;
             for file in files_below(&archive) {
                 let length = std::fs::metadata(&file).unwrap().len() as usize;
                 for at in (0..length).step_by(if is_whole_run() { 1 } else { 11 }) {
                     flip(&file, at);
                     assert!(!is_accepted(), "byte {at} of {file:?}");
                     flip(&file, at);
+                    flips += 1;
                 }
             }
+            let name = name_of(&archive);
+            println!("{flips} of {flips} changed bytes refused: `{name}` {flags}");
         }
     }
 }

@@ -1,4 +1,8 @@
 //! Archives of version 2.0 through the real program: differentials and their bases, and encryption.
+#![allow(
+    clippy::print_stdout,
+    reason = "the number of cases in a sweep is its result"
+)]
 
 mod differential;
 mod encryption;
