@@ -2,9 +2,6 @@
 
 mod choice;
 mod damage;
-#[allow(dead_code)]
-#[path = "../stores/object_store.rs"]
-mod object_store;
 mod runbook;
 mod runs;
 mod shop;

@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use serde_json::json;
 use support::program::{Ended, World, start};
 
-use crate::object_store::{BUCKET, ObjectStore};
 use crate::shop::{assert_says, contents, flip, follow_hint_with, shop};
+use support::object_store::{BUCKET, ObjectStore};
 
 /// A server with a role and a user, and the bucket of its backups.
 struct Site {

@@ -6,8 +6,9 @@ mod backups;
 mod conformance;
 mod desk;
 mod faults;
-mod object_store;
 mod recovery;
 mod refusals;
 mod settings;
 mod thousands;
+
+use support::object_store;

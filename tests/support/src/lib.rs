@@ -3,6 +3,7 @@
 //! - [`Fixture`]: a sandbox with one collection, folders for jobs and archives, and the session and requests for its
 //!   jobs. Start here.
 //! - [`program`]: runs the real program against a sandbox, and signals or kills it at a chosen request.
+//! - [`object_store`]: an S3 API with faults.
 //! - [`matrix`]: one table for the sandbox and for real servers: every kind of collection in every layout.
 //!
 //! The other functions are the parts of a fixture, for tests that need two servers or an unusual job.
@@ -10,6 +11,7 @@
 mod checks;
 mod fixture;
 pub mod matrix;
+pub mod object_store;
 pub mod program;
 pub mod python;
 mod recorder;
@@ -20,7 +22,7 @@ mod session;
 pub use fixture::{Builder, COLLECTION, Fixture};
 pub use recorder::Recorder;
 pub use requests::{backup_request, clear_request, copy_request, restore_request};
-pub use server::{post, real_server, rest, sandbox_with, status, unavailable};
+pub use server::{post, real_server, rest, sandbox_with, send, status, unavailable};
 pub use session::{
     fast_retries, folder_and_session, memory_folder, session, session_for_real_server,
     session_reporting_to,

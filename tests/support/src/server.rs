@@ -36,9 +36,14 @@ pub fn real_server(url: &str, grpc: &str) -> Connection {
 
 /// Posts JSON as another application would; returns the whole reply.
 pub fn post(address: SocketAddr, path: &str, body: &str) -> String {
+    send(address, "POST", path, body)
+}
+
+/// Like `post`, with any method.
+pub fn send(address: SocketAddr, method: &str, path: &str, body: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     let head = format!(
-        "POST {path} HTTP/1.1\r\nhost: {address}\r\ncontent-type: application/json\r\n\
+        "{method} {path} HTTP/1.1\r\nhost: {address}\r\ncontent-type: application/json\r\n\
          content-length: {}\r\nconnection: close\r\n\r\n",
         body.len()
     );

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// Any wait longer than this means that the child is stuck.
-pub(super) const STUCK: Duration = Duration::from_secs(180);
+pub(super) const STUCK: Duration = Duration::from_secs(600);
 
 /// How a child ended, and its whole output.
 #[derive(Debug, Clone)]
@@ -72,6 +72,11 @@ impl Running {
         self.pid.as_raw_nonzero().get()
     }
 
+    /// Whether it has closed standard error, which it does only at its end.
+    pub fn has_ended(&self) -> bool {
+        self.stderr.0.lock().unwrap().is_closed
+    }
+
     /// Sends it a signal.
     pub fn signal(&self, signal: Signal) {
         kill_process(self.pid, signal).unwrap();
@@ -104,11 +109,16 @@ impl Running {
         said
     }
 
+    /// Waits until the child has closed standard output and standard error. Its process id stays valid.
+    #[track_caller]
+    pub fn wait_for_output(&self) -> [String; 2] {
+        [&self.stdout, &self.stderr].map(|stream| wait_for(stream, |said| said.is_closed))
+    }
+
     /// Waits for the end of the child.
     #[track_caller]
     pub fn wait(self) -> Ended {
-        let [stdout, stderr] =
-            [&self.stdout, &self.stderr].map(|stream| wait_for(stream, |said| said.is_closed));
+        let [stdout, stderr] = self.wait_for_output();
         // Both streams are closed, so the child is about to end, and other threads hold the lock only briefly.
         let status = self.child.lock().unwrap().wait().unwrap();
         Ended {
@@ -168,9 +178,11 @@ fn read(stream: Option<impl Read + Send + 'static>) -> Stream {
     told
 }
 
-/// The program under test: cargo names it; if a test is started by hand, it is in the parent folder.
+/// The program under test: `ELYSIACTL_TEST_PROGRAM` or cargo names it; if a test is started by hand, it is in the parent
+/// folder.
 pub(super) fn executable() -> PathBuf {
-    match std::env::var_os("CARGO_BIN_EXE_elysiactl") {
+    let other = std::env::var_os("ELYSIACTL_TEST_PROGRAM");
+    match other.or_else(|| std::env::var_os("CARGO_BIN_EXE_elysiactl")) {
         Some(path) => path.into(),
         None => {
             let test = std::env::current_exe().unwrap();

@@ -150,7 +150,7 @@ impl ObjectStore {
     }
 
     fn over(has_conditions: bool) -> Self {
-        let folder = support::memory_folder();
+        let folder = crate::memory_folder();
         std::fs::create_dir(folder.path().join(BUCKET)).unwrap();
         let service = Arc::new(Service::over(folder.path(), has_conditions));
         let runtime = tokio::runtime::Builder::new_multi_thread()
