@@ -18,8 +18,8 @@
 //! | 6 | `api` |
 //! | 5 | `commands`, `sandbox` |
 //! | 4 | `engine`, `archive`, `catalog` |
-//! | 3 | `journal`, `weaviate`, `storage`, `format` (none knows another) |
-//! | 2 | `pipe`, `event` |
+//! | 3 | `journal`, `weaviate`, `format` (none knows another) |
+//! | 2 | `pipe`, `event`, `storage` |
 //! | 1 | `job`, `retry`, `disk` |
 //! | 0 | `model`, `error`, `count`, `sync` |
 

@@ -53,6 +53,11 @@ impl Workspace {
         Workspace(Local::at(path))
     }
 
+    /// How the names of the files begin that only the end of a job reads.
+    pub fn lists_for_the_end() -> [&'static str; 2] {
+        [List::Unchanged.name(), List::Outdated.name()]
+    }
+
     /// Writes a file durably.
     pub fn save(&self, name: &str, value: &impl Serialize) -> Result<()> {
         self.0.make_folder("")?;

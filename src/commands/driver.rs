@@ -6,14 +6,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::access::Transfer;
+use crate::commands::checkpoint;
 use crate::commands::question::{Confirm, Question, Risk};
 use crate::commands::released::first_release;
 use crate::commands::request::{Request, Work};
 use crate::commands::session::notes::{JOURNAL_LOST, RESUMED, RUN};
+use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
 use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe, kept};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Identity, JobId, JobKind, Spec};
+use crate::journal::checkpoint::Hold;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 
@@ -27,6 +30,11 @@ pub(super) trait Operation {
 
     /// Refuses a job that belongs to other servers.
     fn check_addresses(&self, job: &State) -> Result<()>;
+
+    /// Refuses a job that only `jobs resume` may take over from a process that may be alive.
+    fn check_takeover(&self, _: &State) -> Result<()> {
+        Ok(())
+    }
 
     /// What must be confirmed before the earlier job is undone at the user's request.
     async fn restart_questions(&self, _: &Earlier) -> Result<Vec<Question>> {
@@ -206,6 +214,18 @@ impl Earlier {
             .with_hint(hint)
     }
 
+    /// The error for a partitioned job that cannot continue. One task cannot start over for all.
+    fn cannot_start_over(&self) -> Error {
+        let (job, mut message) = (&self.state.job, String::new());
+        if let Fate::Replaced(Some(why)) = &self.fate {
+            message = format!("{why}, but ");
+        }
+        message += &format!("job {job} is partitioned and cannot start over by itself");
+        Error::new(Kind::Mismatch, message).with_hint(format!(
+            "run `elysiactl jobs cancel {job}`, then start its tasks again"
+        ))
+    }
+
     /// The error for a job that is resumed by its id although its plan must be confirmed again.
     fn needs_confirmation(&self) -> Error {
         let command = match self.state.spec.identity.kind {
@@ -259,8 +279,45 @@ impl<'a> Driver<'a> {
 
     /// Plans the operation, and runs it as a new job or as the unfinished one.
     pub async fn drive<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
+        let _claim = self.session.claim(operation.key())?;
+        let _hold = self.hold_checkpoint(operation).await?;
+        let outcome = Box::pin(self.drive_claimed(operation)).await;
+        outcome.map_err(|error| checkpoint::explain(self.session, error))
+    }
+
+    /// Takes the job at its checkpoint, if it has one. A run that would be refused takes it from nobody.
+    async fn hold_checkpoint<O: Operation>(&self, operation: &mut O) -> Result<Option<Hold>> {
+        let (session, key) = (self.session, operation.key());
+        let Some(checkpoint) = session.state.checkpoint().filter(|_| !session.is_dry_run) else {
+            return Ok(None);
+        };
+        let log = checkpoint.log_of(&key.key());
+        if checkpoint.holds(&log) {
+            return Ok(None);
+        }
+        checkpoint.fetch(&log)?;
+        let holder = checkpoint.active_holder(&log);
+        if let (Some(holder), Unfinished::Refuse) = (&holder, self.unfinished) {
+            let what = format!("the {} of {}", key.noun(), describe(key));
+            return Err(checkpoint::in_use(&what, holder));
+        }
+        if let Some(earlier) = Earlier::find(session, key, self.unfinished)? {
+            if earlier.is_refused() {
+                return Err(earlier.refusal(session));
+            }
+            operation.check_addresses(&earlier.state)?;
+            if holder.is_some() && key.kind != JobKind::Clear {
+                earlier.check_settings(session, key)?;
+            }
+            if !self.is_by_id && checkpoint.is_unreleased(&log) {
+                operation.check_takeover(&earlier.state)?;
+            }
+        }
+        checkpoint::take_over(session, checkpoint, &log).await
+    }
+
+    async fn drive_claimed<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
         let session = self.session;
-        let _claim = session.claim(operation.key())?;
         let mut earlier = Earlier::find(session, operation.key(), self.unfinished)?;
         if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
             operation.check_addresses(&earlier.state)?;
@@ -399,6 +456,9 @@ impl<'a> Driver<'a> {
         plan: &mut O::Plan,
         mut earlier: Option<Earlier>,
     ) -> Result<Claimed> {
+        if let Some(earlier) = earlier.as_ref().filter(|it| PLANNED.is_in(&it.state)) {
+            return Err(earlier.cannot_start_over());
+        }
         if let Some(Fate::Replaced(Some(why))) = earlier.as_ref().map(|it| &it.fate) {
             self.session.warn(why);
         }
@@ -463,6 +523,10 @@ impl NewJob<'_> {
             folder.update_state(|state| {
                 state.reached.clone_from(&session.reached);
                 self.driver.note_run(state);
+                if let Some(partition) = &self.driver.request.partition {
+                    RUN_ID.set(state, &partition.run_id);
+                    SHARES.set(state, &partition.count);
+                }
                 note(state);
             })?;
             self.driver.record(self.work, folder)?;

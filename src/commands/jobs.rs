@@ -1,22 +1,28 @@
 //! `jobs ls|show|resume|cancel|prune`: the jobs and runs in a state directory. Reads their states, not their journals.
 
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
 
+use super::checkpoint::{guarded, take_over};
+use super::partitioned::Shares;
 use super::recorded::Recorded;
 use super::released::first_release;
 use super::request::{RestoreOptions, Work};
 use super::run::{RunState, RunStatus, is_verdict};
-use super::server::Servers;
+use super::server::{Server, Servers};
 use super::session::notes::{RUN, age};
+use super::session::shares::{RUN_ID, SHARES};
 use super::session::{Running, Session};
 use super::{backup, clear, copy, restore};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::job::{JobId, JobKind};
-use crate::journal::{JobFolder, Listed, State, StateDir};
+use crate::journal::checkpoint::Hold;
+use crate::journal::{Checkpoint, JobFolder, Listed, State, StateDir};
 
 /// All jobs, oldest first. Opens no journal.
 pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
@@ -25,8 +31,15 @@ pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
 
 /// The job whose id starts with `id`; a few letters are usually enough.
 pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
-    let mut found: Vec<JobId> = state
-        .jobs()?
+    let all = state.jobs()?;
+    let has_run_id = |job: &State| run_id_of(job).as_deref() == Some(id);
+    if let Some(job) = all
+        .iter()
+        .find(|it| it.state.as_ref().is_ok_and(has_run_id))
+    {
+        return Ok(job.id.clone());
+    }
+    let mut found: Vec<JobId> = all
         .into_iter()
         .map(|job| job.id)
         .filter(|job| !id.is_empty() && job.as_str().starts_with(id))
@@ -118,7 +131,7 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -
         members.push(json!({"collection": name, "job": job, "status": status, "exit_code": code}));
     }
     plan.member("members", members)
-        .field("folder", jobs.run_folder(&run.id).display());
+        .field("folder", folder_of_run(jobs, run).display());
     Ok(plan)
 }
 
@@ -151,6 +164,9 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         .member("properties", identity.properties.clone());
     if let Some(run) = run_of(state) {
         plan.field("run", run);
+    }
+    if let Some((run_id, shares)) = RUN_ID.of(state)?.zip(SHARES.of(state)?) {
+        plan.field("run id", run_id).number("shares", shares.into());
     }
     plan.field("status", status(listed))
         .field("phase", &state.stage);
@@ -203,7 +219,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         plan.field("unfinished change", change);
     }
     plan.member("unfinished_changes", owed);
-    plan.field("folder", jobs.folder(&state.job).display());
+    plan.field("folder", folder_of(jobs, &state.job).display());
     Ok(plan)
 }
 
@@ -256,6 +272,7 @@ pub(crate) fn cancel<'a>(
     remove_target: bool,
 ) -> Running<'a, ()> {
     Box::pin(async move {
+        let _hold = stop_elsewhere(session, &servers.main, id).await?;
         let (folder, server) = (session.state.open_job(id)?, &servers.main);
         let state = first_release::convert_job(&folder)?;
         if state.is_done && folder.obligations()?.is_empty() {
@@ -284,6 +301,22 @@ pub(crate) fn cancel<'a>(
             }
         }
     })
+}
+
+/// Takes a job with a checkpoint from the processes that may still work on it or on its shares.
+async fn stop_elsewhere(session: &Session, server: &Server, id: &JobId) -> Result<Option<Hold>> {
+    let checkpoint = session.state.checkpoint();
+    let Some((checkpoint, log)) = checkpoint.and_then(|it| Some((it, it.log_of_job(id)?))) else {
+        return Ok(None);
+    };
+    let (server, job) = (guarded(session, server)?, state_of_job(&session.state, id)?);
+    if job.is_done && session.state.obligations_of(id)?.is_empty() {
+        return Ok(None);
+    }
+    if let Some(shares) = Shares::of(checkpoint, &job)? {
+        shares.cancel(session, &server).await?;
+    }
+    take_over(session, checkpoint, &log).await
 }
 
 /// Ends a run whose jobs are cancelled. A run with another unfinished job, or one that is done, stays.
@@ -377,4 +410,23 @@ fn prune_job(
 fn forget(state: &StateDir, id: &JobId) -> Result<()> {
     let folder: JobFolder = state.open_job(id)?;
     folder.remove()
+}
+
+/// Where a job is kept: its folder, or its log in the checkpoint.
+fn folder_of(jobs: &StateDir, id: &JobId) -> PathBuf {
+    let in_checkpoint = |it: &Arc<Checkpoint>| Some(it.storage().path(&it.log_of_job(id)?));
+    let log = jobs.checkpoint().and_then(in_checkpoint);
+    log.unwrap_or_else(|| jobs.folder(id))
+}
+
+fn folder_of_run(jobs: &StateDir, run: &RunState) -> PathBuf {
+    match jobs.checkpoint() {
+        Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_of(&run.key)),
+        None => jobs.run_folder(&run.id),
+    }
+}
+
+/// The value of `--run-id`, if the job is partitioned.
+pub(crate) fn run_id_of(job: &State) -> Option<String> {
+    RUN_ID.of(job).ok().flatten()
 }

@@ -410,7 +410,7 @@ fn real(path: &Path) -> PathBuf {
 }
 
 /// The absolute path, which does not depend on the folder in which a later run is started.
-pub(super) fn absolute(path: &Path) -> Result<String> {
+pub(crate) fn absolute(path: &Path) -> Result<String> {
     if storage::is_remote(path) {
         return Ok(path.display().to_string());
     }

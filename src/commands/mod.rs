@@ -7,6 +7,7 @@ mod access;
 mod assurance;
 mod backup;
 mod backups;
+mod checkpoint;
 mod clear;
 mod collections;
 mod copy;
@@ -23,6 +24,7 @@ mod key_merge;
 mod lookup;
 mod obligations;
 mod pages;
+mod partitioned;
 mod permissions;
 pub mod pipes;
 pub(crate) mod question;
@@ -54,6 +56,7 @@ pub use backups::{
     prune, show_archive,
 };
 pub(crate) use backups::{details_at, outline_at, rekey};
+pub(crate) use checkpoint::fetch;
 pub use clear::ClearPlan;
 pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise};
 pub use collections::{
@@ -69,11 +72,12 @@ pub(crate) use diff::{diff_clusters, verify_cluster};
 pub use health::health;
 pub use identity::as_source as state_at_source;
 pub(crate) use jobs::{
-    Entry, cancel, cancel_run, describe_run, options_for_rejects, run_of, status_of_run,
+    Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
 };
 pub use jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
 pub use lookup::hint_for;
-pub(crate) use lookup::sort_by_path;
+pub(crate) use lookup::{absolute, sort_by_path};
+pub(crate) use partitioned::{add_up_shares, delete_empty_logs, log_of_whole, logs_of_wholes};
 pub(crate) use recorded::{Endpoint, Recorded};
 pub use released::{
     BackupRequest, ClearRequest, CopyAnswer, CopyRequest, RestoreRequest, backup, backup_into,

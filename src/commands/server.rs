@@ -4,15 +4,16 @@ use std::sync::Arc;
 
 use crate::error::{Error, Kind, Result};
 use crate::journal::Reached;
-use crate::weaviate::{Client, Connection, Replicas, Role};
+use crate::weaviate::{Client, Connection, Gate, Replicas, Role};
 
 /// A server and how to talk to it.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Server {
     pub connection: Connection,
     pub replicas: Replicas,
     /// Where the settings of the connection come from; a job records it.
     pub reached: Option<Reached>,
+    pub gate: Option<Gate>,
 }
 
 impl Server {
@@ -22,19 +23,29 @@ impl Server {
             connection: connection.clone(),
             replicas: Replicas::default(),
             reached: None,
+            gate: None,
+        }
+    }
+
+    /// The same server, whose clients ask `gate` before each write.
+    pub fn with_gate(&self, gate: Gate) -> Self {
+        Server {
+            gate: Some(gate),
+            ..self.clone()
         }
     }
 
     /// A new client for it.
     pub fn client(&self, role: Role) -> Result<Arc<Client>> {
         Client::new(&self.connection, role)?
+            .with_gate(self.gate.clone())
             .with_replicas(&self.replicas)
             .map(Arc::new)
     }
 }
 
 /// The servers of a command.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Servers {
     /// The only server, or the target of a copy.
     pub main: Server,

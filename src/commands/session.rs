@@ -5,6 +5,7 @@ pub(super) mod estimate;
 pub(super) mod notes;
 pub(super) mod rejects;
 pub(super) mod report;
+pub(super) mod shares;
 mod unfinished;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKi
 use crate::retry::Policy;
 use notes::PUBLISHED;
 pub(super) use report::add_to_report;
+use shares::{PLANNED, Part, SHARE};
 pub(super) use unfinished::earlier_outcome;
 
 /// What to do if an unfinished job with the same source and target exists.
@@ -220,7 +222,8 @@ impl Session {
         }
     }
 
-    /// Runs a claimed job and removes its journal. Errors say what is kept and how to continue.
+    /// Runs a claimed job and removes its journal. Errors say what is kept and how to continue. A run that does a part
+    /// of a partitioned job ends like one that is interrupted, with a flag in its state.
     pub(super) async fn run<V: Verb>(
         &self,
         verb: &V,
@@ -234,6 +237,9 @@ impl Session {
             is_resumed,
         } = claimed;
         self.warn_of_blocked_writes()?;
+        let part = Part::of(&state)?;
+        // A share is a copy of a job, and begins like a resumed one.
+        let is_resumed = is_resumed && (part.is_none() || opened.job.tally.batches > 0);
         self.reporter.event(&Event::Started {
             job: folder.id(),
             kind: state.spec.identity.kind,
@@ -247,9 +253,24 @@ impl Session {
         }
         // On the heap, because the future is too large for a thread's stack.
         let context = self.context();
-        let outcome = Box::pin(engine::run(verb, folder.clone(), opened, &context)).await;
+        let is_own = part.map(|part| move |lane| part.has(lane));
+        let own = is_own.as_ref().map(|it| it as _);
+        let outcome = Box::pin(engine::run_part(
+            verb,
+            (folder.clone(), opened),
+            &context,
+            own,
+        ))
+        .await;
         match outcome {
-            Ok(summary) => {
+            Ok(None) => {
+                folder.update_state(|state| part.iter().for_each(|part| part.end(state)))?;
+                Err(Error::new(
+                    Kind::Interrupted,
+                    "the job waits for its other shares",
+                ))
+            }
+            Ok(Some(summary)) => {
                 report::conclude(&folder, &summary)?;
                 self.reporter.event(&Event::Finished {
                     job: folder.id(),
@@ -276,7 +297,8 @@ impl Session {
             JobKind::Restore | JobKind::Copy => state.tally.accepted > 0,
             _ => state.tally.batches > 0,
         };
-        if !is_refusal(&error) && !is_forbidden(&error) || has_changed || !owed.is_empty() {
+        let is_needed = has_changed || !owed.is_empty() || PLANNED.is_in(&state);
+        if !is_refusal(&error) && !is_forbidden(&error) || is_needed {
             return error;
         }
         let done = match state.spec.identity.kind {
@@ -301,6 +323,10 @@ impl Session {
             None => error.with_kept(kept(&state, &state.tally)),
         };
         match error.kind() {
+            Kind::Interrupted | Kind::Exhausted if SHARE.is_in(&state) => {
+                let own = error.hint().map(|hint| format!("{hint}; "));
+                error.with_hint(own.unwrap_or_default() + "to continue, run the same command again")
+            }
             Kind::Interrupted | Kind::Exhausted | Kind::Locked => {
                 with_resume_hint(error, folder.id())
             }

@@ -29,6 +29,8 @@ type Barrier = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 #[derive(Clone)]
 pub struct Committer {
     inbox: Sender<Message>,
+    /// False if other processes number lanes of the same job.
+    pub(super) may_split: bool,
 }
 
 enum Message {
@@ -88,7 +90,10 @@ impl Committer {
             .name("committer".to_owned())
             .spawn(move || work.run(&messages))
             .doing(|| "cannot start the committer".to_owned())?;
-        Ok(Committer { inbox })
+        Ok(Committer {
+            inbox,
+            may_split: true,
+        })
     }
 
     /// The state of the job after the last commit.

@@ -20,6 +20,7 @@ use crate::pipe::{Sink, Source};
 pub struct Ends {
     pair: Box<dyn Pair>,
     expected: Option<u64>,
+    lanes: Option<Vec<(Member, Bounds)>>,
 }
 
 impl Ends {
@@ -28,6 +29,7 @@ impl Ends {
         Ends {
             pair: Box::new((Arc::new(source), Arc::new(sink))),
             expected: None,
+            lanes: None,
         }
     }
 
@@ -40,12 +42,17 @@ impl Ends {
         }
     }
 
+    /// Sets the lanes of a new pass, in the place of those of the source.
+    pub(crate) fn with_lanes(self, lanes: Option<Vec<(Member, Bounds)>>) -> Self {
+        Ends { lanes, ..self }
+    }
+
     pub(super) fn expected(&self) -> Option<u64> {
         self.expected
     }
 
     pub(super) fn lanes(&self) -> Vec<(Member, Bounds)> {
-        self.pair.lanes()
+        self.lanes.clone().unwrap_or_else(|| self.pair.lanes())
     }
 
     /// Sets the sink whose effects must be durable before each commit.

@@ -31,6 +31,7 @@ pub use memory::Memory;
 pub(crate) use page_size::RateLimiter;
 pub use page_size::{usual_batch, usual_page};
 pub use run::run;
+pub(crate) use run::run_part;
 pub use stop::Stop;
 pub use threads::threads;
 pub use verb::{Learned, Stage, Verb};

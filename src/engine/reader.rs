@@ -158,7 +158,7 @@ async fn split_for_idle_worker<S: Source, K: Sink>(
     lane: &mut Lane,
     page: &Page,
 ) -> Result<()> {
-    if !shared.has_idle_worker() || page.objects_read() == 0 {
+    if !shared.committer.may_split || !shared.has_idle_worker() || page.objects_read() == 0 {
         return Ok(());
     }
     // Not retried: the lane can be read without a split, and the next page is another opportunity.

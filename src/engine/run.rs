@@ -8,7 +8,7 @@ use crate::engine::ends::Ends;
 use crate::engine::verb::{Stage, Verb, keep, learned};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::{Job, Lane, Pass, Phase, Step, Summary};
+use crate::job::{Job, Lane, LaneId, Pass, Phase, Step, Summary};
 use crate::journal::{JobFolder, KeptIds, Opened};
 
 /// Runs a job to its end, or until an error.
@@ -21,6 +21,21 @@ pub async fn run<V: Verb>(
     opened: Opened,
     context: &Context,
 ) -> Result<Summary> {
+    let summary = run_part(verb, (folder, opened), context, None).await?;
+    summary.ok_or_else(|| Error::new(Kind::Failed, "the job has not reached its end"))
+}
+
+/// Chooses lanes by their numbers.
+type Own<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
+
+/// Like [`run`]. With `own`, other processes walk the other lanes of the objects pass: the run splits no lane, and ends
+/// without a summary when its own ones are finished.
+pub(crate) async fn run_part<V: Verb>(
+    verb: &V,
+    (folder, opened): (Arc<JobFolder>, Opened),
+    context: &Context,
+    own: Option<Own<'_>>,
+) -> Result<Option<Summary>> {
     let Opened {
         store,
         job,
@@ -32,7 +47,7 @@ pub async fn run<V: Verb>(
             .reporter
             .event(&Event::Warning(&rollback.to_string()));
     }
-    let committer = Committer::start(
+    let mut committer = Committer::start(
         store,
         job,
         folder.clone(),
@@ -40,8 +55,10 @@ pub async fn run<V: Verb>(
         context.policy.progress.clone(),
         context.repeats.clone(),
     )?;
+    committer.may_split = own.is_none();
     let mut run = Run {
         verb,
+        own,
         context,
         folder: &folder,
         committer: &committer,
@@ -56,6 +73,7 @@ pub async fn run<V: Verb>(
 
 struct Run<'a, V: Verb> {
     verb: &'a V,
+    own: Option<Own<'a>>,
     context: &'a Context,
     folder: &'a JobFolder,
     committer: &'a Committer,
@@ -67,14 +85,22 @@ struct Run<'a, V: Verb> {
 }
 
 impl<V: Verb> Run<'_, V> {
-    async fn reach_the_end(&mut self) -> Result<Summary> {
+    async fn reach_the_end(&mut self) -> Result<Option<Summary>> {
         if !self.committer.job().await?.set_aside.is_empty() {
             self.committer.commit(Step::Reopened.into()).await?;
         }
         loop {
-            let job = self.committer.job().await?;
+            let mut job = self.committer.job().await?;
             if let Phase::Done(summary) = &job.phase {
-                return Ok(summary.clone());
+                return Ok(Some(summary.clone()));
+            }
+            if let (Some(is_own), Phase::Moving(_)) = (self.own, &job.phase) {
+                for lane in &mut job.lanes {
+                    lane.is_drained |= !is_own(lane.id);
+                }
+                if job.open_lanes().next().is_none() {
+                    return Ok(None);
+                }
             }
             self.context.stop.check()?;
             let facts = learned(self.folder, &job)?;
@@ -89,7 +115,8 @@ impl<V: Verb> Run<'_, V> {
     /// Continues without a collection that failed, and without those that refer to it. Any other error, or the
     /// failure of the last collection, ends the run.
     async fn set_aside(&mut self, job: &Job, error: Error) -> Result<()> {
-        let Some(member) = error.member().filter(|_| is_of_one_collection(&error)) else {
+        let is_separable = self.own.is_none() && is_of_one_collection(&error);
+        let Some(member) = error.member().filter(|_| is_separable) else {
             return Err(error);
         };
         let mut gone = vec![member];

@@ -61,6 +61,24 @@ impl Bounds {
         until: None,
     };
 
+    /// The ranges between these keys, which are in order. Together they cover all keys.
+    pub(crate) fn between(mut cuts: Vec<Key>) -> Vec<Bounds> {
+        cuts.dedup();
+        let starts = std::iter::once(None).chain(cuts.iter().cloned().map(Some));
+        let ends = cuts.iter().cloned().map(Some).chain([None]);
+        let range = |(after, until)| Bounds::Keys { after, until };
+        starts.zip(ends).map(range).collect()
+    }
+
+    /// False if no key of this tenant can lie within these bounds.
+    pub(crate) fn touches(&self, tenant: &Tenant) -> bool {
+        let Bounds::Keys { after, until } = self else {
+            return true;
+        };
+        after.as_ref().is_none_or(|it| it.tenant <= *tenant)
+            && until.as_ref().is_none_or(|it| *tenant <= it.tenant)
+    }
+
     /// True if no key or frame can lie within these bounds.
     pub fn is_empty(&self) -> bool {
         match self {

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::MutexGuard;
 
 use super::lock::Lock;
-use super::{Hooks, Obligation, Opened, Rejects, Rollback, State, StoreKind};
+use super::{Hooks, KeptIds, Obligation, Opened, Rejects, Rollback, State, Store, StoreKind};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::job::{JobId, JobKind};
+use crate::job::{Job, JobId, JobKind};
 use crate::journal::store::record::{FirstRelease, damaged};
 use crate::journal::store::{file_store, sled_store};
 use crate::journal::{durable, obligation, space, stamp};
@@ -70,6 +70,7 @@ impl JobFolder {
     /// `state.json` names a commit. `state.json` must therefore be written after the first commit. If the journal is
     /// intact but has fewer commits than `state.json` says, [`Opened::rollback`] is set.
     pub fn open_store(&self) -> Result<Opened> {
+        self.hooks.tell(|it| it.unpack(&self.path))?;
         let state = self.state()?;
         let opened = self.open_for(&state);
         opened.map_err(|error| match error.kind() {
@@ -94,16 +95,15 @@ impl JobFolder {
             ));
         }
         check_is_there(dir.exists(), state)?;
-        durable::create_folder(&dir)?;
-        let (store, job, ids) = match state.store {
-            StoreKind::Sled => sled_store::open(&dir, &self.id)?,
-            StoreKind::File => file_store::open(&dir, &self.id)?,
-        };
+        let (mut store, job, ids) = open_journal(&self.path, state.store, &self.id)?;
         // Makes the names of the journal's files durable, and the name of its folder.
         durable::sync_folder(&dir)?;
         durable::sync_folder(&self.path)?;
         let (expected, found) = (state.commit_number, store.last_number());
         check_is_there(found > 0, state)?;
+        if let Some(checkpoint) = &self.hooks.checkpoint {
+            store = checkpoint.mirror(&self.path, store);
+        }
         Ok(Opened {
             store: self.hooks.wrap_store(store),
             job,
@@ -125,7 +125,7 @@ impl JobFolder {
     /// Reads, changes and replaces `state.json`, and returns the new content. Durable on return; concurrent callers
     /// wait.
     pub fn update_state(&self, change: impl FnOnce(&mut State)) -> Result<State> {
-        self.change_state(change, durable::write)
+        self.change_state(change, |path, bytes| self.write(path, bytes))
     }
 
     /// Like [`JobFolder::update_state`], for values that the journal holds too: a crash may bring back the previous
@@ -161,8 +161,7 @@ impl JobFolder {
 
     /// Writes `retried.jsonl`: the rejects of an earlier job that this job sends again.
     pub fn save_retried(&self, text: &str) -> Result<()> {
-        let _writing = self.writing();
-        durable::write(&self.file("retried.jsonl"), text.as_bytes())
+        self.save("retried.jsonl", text.as_bytes())
     }
 
     /// The content of `retried.jsonl`, if it was written.
@@ -172,11 +171,7 @@ impl JobFolder {
 
     /// The obligations that are not discharged yet, in the order in which they were saved.
     pub fn obligations(&self) -> Result<Vec<Obligation>> {
-        let path = self.file("obligations.json");
-        match durable::read(&path)? {
-            Some(bytes) => obligation::decode(&bytes).map_err(|error| error.within(path.display())),
-            None => Ok(Vec::new()),
-        }
+        read_obligations(&self.path)
     }
 
     /// Records an obligation. Call this before the effect that must be undone. Saving the same obligation again
@@ -199,19 +194,23 @@ impl JobFolder {
         let mut obligations = self.obligations()?;
         change(&mut obligations);
         let bytes = obligation::encode(&obligations)?;
-        durable::write(&self.file("obligations.json"), &bytes)
+        self.write(&self.file("obligations.json"), &bytes)
     }
 
-    /// Writes a file of the request.
+    /// Replaces a file.
     pub(crate) fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
         let _writing = self.writing();
-        durable::write(&self.file(name), bytes)
+        self.write(&self.file(name), bytes)
+    }
+
+    fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
+        durable::write(path, bytes)?;
+        self.hooks.tell(|it| it.changed(&self.path))
     }
 
     /// Writes `definition.json`. Call this before the collection is deleted.
     pub fn save_definition(&self, text: &str) -> Result<()> {
-        let _writing = self.writing();
-        durable::write(&self.file("definition.json"), text.as_bytes())
+        self.save("definition.json", text.as_bytes())
     }
 
     /// The content of `definition.json`, if it was written.
@@ -221,14 +220,12 @@ impl JobFolder {
 
     /// Writes `ids`: the ids that the user selects, 16 bytes each.
     pub fn save_ids(&self, bytes: &[u8]) -> Result<()> {
-        let _writing = self.writing();
-        durable::write(&self.file("ids"), bytes)
+        self.save("ids", bytes)
     }
 
     /// Records what identifies the live collection of the job; for a job of several collections, one call for each.
     pub fn save_identity(&self, collection: Option<&str>, text: &str) -> Result<()> {
-        let _writing = self.writing();
-        durable::write(&self.file(&identity_file(collection)), text.as_bytes())
+        self.save(&identity_file(collection), text.as_bytes())
     }
 
     /// The text written by [`JobFolder::save_identity`], if any.
@@ -238,8 +235,7 @@ impl JobFolder {
 
     /// Writes `report.json`.
     pub fn write_report(&self, text: &str) -> Result<()> {
-        let _writing = self.writing();
-        durable::write(&self.file("report.json"), text.as_bytes())
+        self.save("report.json", text.as_bytes())
     }
 
     /// The content of `report.json`, if it was written.
@@ -249,8 +245,7 @@ impl JobFolder {
 
     /// Writes `verification.json`, the result of the comparison at the end of the job.
     pub fn write_verification(&self, text: &str) -> Result<()> {
-        let _writing = self.writing();
-        durable::write(&self.file("verification.json"), text.as_bytes())
+        self.save("verification.json", text.as_bytes())
     }
 
     /// The content of `verification.json`, if it was written.
@@ -296,6 +291,7 @@ impl JobFolder {
 
     /// Deletes the journal of a finished job. Write the final state first. Summary, report and rejects remain.
     pub fn delete_journal(&self) -> Result<()> {
+        self.hooks.tell(|it| it.remove_history(&self.path))?;
         durable::delete_folder(&self.file("journal"))?;
         durable::delete_folder(&self.file("versions"))?;
         durable::delete_folder(&self.workspace_path())?;
@@ -337,11 +333,34 @@ impl JobFolder {
                 self.file("obligations.json").display()
             )));
         }
+        self.hooks.tell(|it| it.remove(&self.path))?;
         // Renamed first, so that a crash does not leave an incomplete job.
         let gone = self.path.with_file_name(format!(".removed-{}", self.id));
         durable::delete_folder(&gone)?;
         durable::rename(&self.path, &gone)?;
         durable::delete_folder(&gone)
+    }
+}
+
+pub(super) fn read_obligations(folder: &Path) -> Result<Vec<Obligation>> {
+    let path = folder.join("obligations.json");
+    match durable::read(&path)? {
+        Some(bytes) => obligation::decode(&bytes).map_err(|error| error.within(path.display())),
+        None => Ok(Vec::new()),
+    }
+}
+
+/// Opens or creates the journal in the folder of a job.
+pub(super) fn open_journal(
+    folder: &Path,
+    kind: StoreKind,
+    id: &JobId,
+) -> Result<(Box<dyn Store>, Job, KeptIds)> {
+    let dir = folder.join("journal");
+    durable::create_folder(&dir)?;
+    match kind {
+        StoreKind::Sled => sled_store::open(&dir, id),
+        StoreKind::File => file_store::open(&dir, id),
     }
 }
 

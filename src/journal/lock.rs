@@ -5,7 +5,7 @@
 use std::fs::{self, File, TryLockError};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
@@ -180,6 +180,19 @@ impl Drop for Claim {
         // A leftover file does no harm, because only the lock counts.
         let _ = fs::remove_file(&self.path);
     }
+}
+
+pub(super) fn is_held(folder: &Path) -> bool {
+    // If in doubt, treat the folder as in use and keep it.
+    holder(&folder.join("lock")).map_or(true, |(is_held, _)| is_held)
+}
+
+pub(super) fn is_older(path: &Path, age: Duration) -> bool {
+    let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
+    modified
+        .ok()
+        .and_then(|time| SystemTime::now().duration_since(time).ok())
+        .is_some_and(|passed| passed > age)
 }
 
 #[cfg(test)]

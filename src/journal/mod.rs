@@ -19,12 +19,14 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Step};
 use crate::model::Key;
 
+pub(crate) mod checkpoint;
 mod durable;
 mod facts;
 mod folder;
 mod lock;
 mod note;
 mod obligation;
+mod process;
 mod reached;
 mod rejects;
 mod runs;
@@ -38,10 +40,12 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use checkpoint::Checkpoint;
 pub use folder::JobFolder;
 pub use lock::{Claim, Holder};
 pub use note::{Flag, Note};
 pub use obligation::Obligation;
+pub(crate) use process::Process;
 pub use reached::{HeaderFrom, KeyFrom, Reached};
 pub use rejects::Rejects;
 pub(crate) use runs::RunFolder;
@@ -83,9 +87,10 @@ pub trait Store: Send {
     fn last_number(&self) -> u64;
 }
 
-/// Test hooks for the journals that a state directory opens; none by default.
+/// What a state directory adds to its jobs: a checkpoint, and the hooks of tests. Nothing by default.
 #[derive(Clone, Default)]
 struct Hooks {
+    checkpoint: Option<Arc<Checkpoint>>,
     wrap: Option<Arc<Wrap>>,
     /// Replaces the free space that the file system reports.
     free_bytes: Option<Arc<dyn Fn() -> u64 + Send + Sync>>,
@@ -94,6 +99,11 @@ struct Hooks {
 type Wrap = dyn Fn(Box<dyn Store>) -> Box<dyn Store> + Send + Sync;
 
 impl Hooks {
+    /// Tells the checkpoint, if there is one.
+    fn tell(&self, news: impl FnOnce(&Checkpoint) -> Result<()>) -> Result<()> {
+        self.checkpoint.as_deref().map_or(Ok(()), news)
+    }
+
     fn free_bytes(&self, path: &std::path::Path) -> Result<u64> {
         match &self.free_bytes {
             Some(free_bytes) => Ok(free_bytes()),

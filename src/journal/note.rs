@@ -42,6 +42,10 @@ impl<T> Note<T> {
     pub fn is_in(&self, state: &State) -> bool {
         state.extra.contains_key(&self.key())
     }
+
+    pub(crate) fn remove(&self, state: &mut State) {
+        state.extra.remove(&self.key());
+    }
 }
 
 impl<T: FromStr + Display> Note<T> {
@@ -65,6 +69,15 @@ impl<T: FromStr + Display> Note<T> {
     }
 }
 
+impl State {
+    /// Takes the notes that a copy of this job has changed since it was `original`.
+    pub(crate) fn take_notes(&mut self, copy: &State, original: &State) {
+        let notes = copy.extra.clone().into_iter();
+        let is_changed = |(name, value): &(String, String)| original.extra.get(name) != Some(value);
+        self.extra.extend(notes.filter(is_changed));
+    }
+}
+
 /// A fact about the job that is never withdrawn, for example that something has happened.
 #[derive(Debug)]
 pub struct Flag(Note<String>);
@@ -78,6 +91,11 @@ impl Flag {
     /// True if the flag was set.
     pub fn is_in(&self, state: &State) -> bool {
         self.0.is_in(state)
+    }
+
+    /// For a flag that was about another job.
+    pub(crate) fn remove(&self, state: &mut State) {
+        self.0.remove(state);
     }
 
     /// Sets the flag.

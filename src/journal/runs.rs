@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::lock::{self, Lock};
-use super::{StateDir, durable};
+use super::{Hooks, StateDir, durable};
 use crate::error::{IoContext, Result};
 use crate::job::JobId;
 
@@ -15,17 +15,20 @@ use crate::job::JobId;
 pub(crate) struct RunFolder {
     pub id: JobId,
     path: PathBuf,
+    hooks: Hooks,
     _lock: Lock,
 }
 
 impl RunFolder {
     /// Replaces a file. Durable on return.
     pub fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
-        durable::write(&self.path.join(name), bytes)
+        durable::write(&self.path.join(name), bytes)?;
+        self.hooks.tell(|it| it.changed(&self.path))
     }
 
     /// Deletes the folder and its content.
     pub fn remove(self) -> Result<()> {
+        self.hooks.tell(|it| it.remove(&self.path))?;
         // Renamed first, so that a crash does not leave an incomplete run.
         let gone = self.path.with_file_name(format!(".removed-{}", self.id));
         durable::rename(&self.path, &gone)?;
@@ -63,13 +66,16 @@ impl StateDir {
 
     /// True if a process is working on the run.
     pub(crate) fn is_run_locked(&self, id: &JobId) -> Result<bool> {
-        lock::holder(&self.run_folder(id).join("lock")).map(|(is_held, _)| is_held)
+        let folder = self.run_folder(id);
+        let (is_held, _) = lock::holder(&folder.join("lock"))?;
+        Ok(is_held || self.holder_elsewhere(&folder).is_some())
     }
 
-    /// Creates and locks an empty folder. No job has its id.
-    pub(crate) fn create_run(&self) -> Result<RunFolder> {
+    /// Creates and locks an empty folder. No job has its id. Runs of the same command have the same `key`.
+    pub(crate) fn create_run(&self, key: &str) -> Result<RunFolder> {
         let id = self.free_id();
         durable::create_folder(&self.run_folder(&id))?;
+        self.hooks.tell(|it| it.add_run(key, &id))?;
         self.open_run(&id)
     }
 
@@ -79,6 +85,7 @@ impl StateDir {
         Ok(RunFolder {
             _lock: Lock::take(&path.join("lock"), &format!("run {id}"))?,
             id: id.clone(),
+            hooks: self.hooks.clone(),
             path,
         })
     }

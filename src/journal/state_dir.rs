@@ -8,11 +8,11 @@ use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use super::folder::{JobFolder, identity_file, read_state};
-use super::lock::{self, Claim, Holder, Lock};
-use super::{Hooks, Obligation, State, Store, StoreKind, durable, obligation, space};
+use super::folder::{JobFolder, identity_file, read_obligations, read_state};
+use super::lock::{self, Claim, Holder, Lock, is_held, is_older};
+use super::{Checkpoint, Hooks, Obligation, State, Store, StoreKind, durable, space};
 use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{JobId, Spec};
@@ -24,7 +24,7 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 #[derive(Clone, Debug)]
 pub struct StateDir {
     jobs: PathBuf,
-    hooks: Hooks,
+    pub(super) hooks: Hooks,
     warning: Option<String>,
 }
 
@@ -115,6 +115,26 @@ impl StateDir {
         }
     }
 
+    /// For the scratch state directory of a checkpoint: every change of a job goes to the checkpoint, too.
+    pub(crate) fn with_checkpoint(mut self, checkpoint: Option<Arc<Checkpoint>>) -> Self {
+        self.hooks.checkpoint = checkpoint;
+        self
+    }
+
+    pub(crate) fn checkpoint(&self) -> Option<&Arc<Checkpoint>> {
+        self.hooks.checkpoint.as_ref()
+    }
+
+    /// The directory for files that outlast the process. That of a checkpoint does not.
+    pub(crate) fn lasting_path(&self) -> &Path {
+        self.checkpoint().map_or(self.path(), |it| it.home())
+    }
+
+    /// The process on any machine that works on the job or the run in this folder, as its checkpoint shows.
+    pub(super) fn holder_elsewhere(&self, folder: &Path) -> Option<Holder> {
+        self.checkpoint()?.holder(folder)
+    }
+
     /// The path of the directory.
     pub(crate) fn path(&self) -> &Path {
         self.jobs.parent().unwrap_or(&self.jobs)
@@ -152,6 +172,10 @@ impl StateDir {
             return None;
         }
         let (is_running, holder) = match lock::holder(&folder.join("lock")) {
+            Ok((false, _)) if state.as_ref().is_ok_and(|it| !it.is_done) => {
+                let holder = self.holder_elsewhere(&folder);
+                (holder.is_some(), holder)
+            }
             Ok(found) => found,
             // An unreadable lock must not hide the other jobs.
             Err(error) => {
@@ -232,6 +256,8 @@ impl StateDir {
         fill(&folder)?;
         let path = self.folder(&id);
         durable::rename(&hidden, &path)?;
+        self.hooks
+            .tell(|it| it.add_job(&spec.identity.key(), &id))?;
         Ok(folder.moved_to(path))
     }
 
@@ -288,8 +314,7 @@ impl StateDir {
 
     /// As [`JobFolder::obligations`], whoever works on the job.
     pub fn obligations_of(&self, id: &JobId) -> Result<Vec<Obligation>> {
-        let text = durable::read(&self.folder(id).join("obligations.json"))?;
-        text.map_or(Ok(Vec::new()), |text| obligation::decode(&text))
+        read_obligations(&self.folder(id))
     }
 
     /// The ids written by [`JobFolder::save_ids`], if any.
@@ -324,19 +349,6 @@ impl StateDir {
             }
         }
     }
-}
-
-fn is_held(folder: &Path) -> bool {
-    // If in doubt, treat the folder as in use and keep it.
-    lock::holder(&folder.join("lock")).map_or(true, |(is_held, _)| is_held)
-}
-
-fn is_older(path: &Path, age: Duration) -> bool {
-    let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
-    modified
-        .ok()
-        .and_then(|time| SystemTime::now().duration_since(time).ok())
-        .is_some_and(|passed| passed > age)
 }
 
 fn check_writable(dir: &Path) -> Result<()> {

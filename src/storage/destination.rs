@@ -164,7 +164,11 @@ pub(crate) fn old_revisions(place: &Path, policy: &Policy) -> Result<OldRevision
 }
 
 /// The objects at a location as they are stored.
-fn open_bare(place: &Path, policy: &Policy, is_group_readable: bool) -> Result<Arc<dyn Storage>> {
+pub(crate) fn open_bare(
+    place: &Path,
+    policy: &Policy,
+    is_group_readable: bool,
+) -> Result<Arc<dyn Storage>> {
     match place.to_str().and_then(address) {
         Some(address) => Ok(Arc::new(Remote::open(&address?, policy)?)),
         None if is_group_readable => Ok(Arc::new(Local::at(place).readable_by_group())),

@@ -23,7 +23,7 @@ pub(crate) mod small_file;
 mod staging;
 
 pub use destination::{Destination, hurried, is_remote, open, open_for_group};
-pub(crate) use destination::{Writing, old_revisions, open_for_backup};
+pub(crate) use destination::{Writing, old_revisions, open_bare, open_for_backup};
 pub use hooked::{Call, Hooked};
 pub use local::Local;
 pub(crate) use remote::meaning::is_locked;
@@ -55,6 +55,11 @@ pub trait Storage: Send + Sync {
 
     /// True if the files of archives can be neither removed nor written again with other bytes.
     fn is_append_only(&self) -> bool {
+        false
+    }
+
+    /// True if a process that has lost its job may still write. A name must then never stand for other bytes.
+    fn has_late_writers(&self) -> bool {
         false
     }
 

@@ -34,6 +34,7 @@ pub use api::shards::{ShardState, ShardStatus, reports_refused_batches};
 pub use delete::eraser::{CollectionEraser, is_closed};
 pub use delete::ids::IdSource;
 pub use grpc::Method as GrpcMethod;
+pub(crate) use http::client::Gate;
 pub use http::client::{Client, Role};
 pub use http::connection::{Connection, Transport};
 pub use http::secret::{usable_header_value, usable_key};

@@ -45,6 +45,10 @@ const NOT_RESUMED: &[(&str, &str)] = &[
         "they need a server with roles; see tests/drill",
     ),
     ("retry-rejects", "needs an earlier job; see `rejects`"),
+    (
+        "checkpoint partition run-id",
+        "they say where the job is; see tests/machines",
+    ),
 ];
 
 /// A command line, and the flags whose effects it shows. `~` is a space inside an argument.

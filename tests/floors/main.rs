@@ -23,7 +23,7 @@ const FLOORS: [(&str, u8); 21] = [
     ("catalog", 4),
     ("journal", 3),
     ("weaviate", 3),
-    ("storage", 3),
+    ("storage", 2),
     ("format", 3),
     ("pipe", 2),
     ("event", 2),

@@ -74,7 +74,7 @@ pub(crate) fn has_secrets() -> bool {
     !keyring.keys.is_empty() || !keyring.passphrases.is_empty()
 }
 
-pub(super) fn passphrase() -> Result<SecretString> {
+pub(in crate::archive) fn passphrase() -> Result<SecretString> {
     KEYRING.lock().passphrase.clone().ok_or_else(|| {
         Error::new(Kind::Usage, "the passphrase for new archives is missing")
             .with_hint("pass --passphrase-file")

@@ -57,6 +57,36 @@ impl ArchiveSource {
 }
 
 impl ArchiveSource {
+    /// At most `lanes` ranges of whole units, with about the same number of wanted objects.
+    pub(crate) fn even_lanes(&self, lanes: u32) -> Vec<Bounds> {
+        if !self.has_objects {
+            return Vec::new();
+        }
+        let (units, lanes) = (&self.archive.units, u128::from(lanes));
+        let weight = |at: u64| {
+            u128::from(
+                units
+                    .objects(at)
+                    .filter(|_| self.is_wanted(at))
+                    .unwrap_or(0),
+            )
+        };
+        let total: u128 = (0..units.count()).map(weight).sum();
+        let (mut starts, mut before, mut lane) = (vec![0], 0, 0);
+        for at in 0..units.count() {
+            // A unit goes to the lane that its middle lies in.
+            let own = (2 * before + weight(at)) * lanes / (2 * total).max(1);
+            if own > lane && own < lanes && before > 0 && weight(at) > 0 {
+                starts.push(at);
+            }
+            lane = if weight(at) > 0 { own } else { lane };
+            before += weight(at);
+        }
+        let ends = starts.iter().skip(1).copied().chain([units.count()]);
+        let range = |(from, to): (&u64, u64)| Bounds::Frames { from: *from, to };
+        starts.iter().zip(ends).map(range).collect()
+    }
+
     fn unit(&self, lane: LaneId, (index, ordinal): (u64, u64)) -> Result<Unit> {
         let kept = self.open.lock().remove(&lane);
         match kept.filter(|kept| kept.position() == (index, ordinal)) {

@@ -12,6 +12,7 @@ use clap::{Arg, Args, Command, CommandFactory, ValueEnum};
 use jiff::Timestamp;
 
 use super::keys::{DecryptFlags, DifferentialFlags, EncryptFlags, IndexKeyFlags};
+use super::machines::{CheckpointFlags, PartitionFlags, WatchFlags};
 use super::{Cli, values};
 use crate::archive::{ColumnOptions, VectorType};
 use crate::commands::request::MaxDeletes;
@@ -59,6 +60,19 @@ const GROUPS: &[(&str, &str, Augment)] = &[
     ("col", "verify", DecryptFlags::augment_args),
     ("col", "diff", DecryptFlags::augment_args),
     ("jobs", "resume", DecryptFlags::augment_args),
+    ("col", "backup", CheckpointFlags::augment_args),
+    ("col", "restore", CheckpointFlags::augment_args),
+    ("col", "copy", CheckpointFlags::augment_args),
+    ("col", "clear", CheckpointFlags::augment_args),
+    ("jobs", "ls", CheckpointFlags::augment_args),
+    ("jobs", "show", CheckpointFlags::augment_args),
+    ("jobs", "watch", CheckpointFlags::augment_args),
+    ("jobs", "resume", CheckpointFlags::augment_args),
+    ("jobs", "cancel", CheckpointFlags::augment_args),
+    ("jobs", "prune", CheckpointFlags::augment_args),
+    ("col", "backup", PartitionFlags::augment_args),
+    ("col", "restore", restore_partition),
+    ("jobs", "watch", WatchFlags::augment_args),
 ];
 
 #[derive(Args, Clone, Debug, Default)]
@@ -166,6 +180,11 @@ fn restore_access(command: Command) -> Command {
     AccessFlags::augment_args(command).mut_arg("with_access", alone)
 }
 
+fn restore_partition(command: Command) -> Command {
+    let alone = |flag: Arg| flag.conflicts_with("retry_rejects");
+    PartitionFlags::augment_args(command).mut_arg("partition", alone)
+}
+
 fn diff_access(command: Command) -> Command {
     let help = "Also compare the roles, users and role assignments";
     WithAccessFlag::augment_args(command).mut_arg("with_access", |flag| flag.help(help))
@@ -215,7 +234,7 @@ pub(crate) struct DrillAgeFlags {
 }
 
 #[derive(Args, Clone, Debug, Default)]
-struct ReplicaFlags {
+pub(super) struct ReplicaFlags {
     /// Address of one node of the cluster; name every node to prove that all replicas were read
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     node_url: Vec<String>,

@@ -4,27 +4,38 @@
 //! is a dry run.
 
 use std::num::NonZeroU32;
+use std::time::Duration;
 
 use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
 
+use super::added::ReplicaFlags;
 use super::backups::ScopeArgs;
 use super::collections::ColCommand;
 use super::job::{ResumeArgs, TuningArgs};
-use super::keys::{DecryptFlags, KeyCommand, RekeyArgs};
+use super::keys::{DecryptFlags, IndexKeyFlags, KeyCommand, RekeyArgs};
 use super::restore::RestoreArgs;
-use super::{Command, values};
+use super::tools::{JobsCommand, JobsResumeArgs};
+use super::{Command, machines, values};
 use crate::error::Result;
 
 const GROUP: &str = "backups";
 const KEY: &str = "key";
+const JOBS: &str = "jobs";
 
-// The commands below `backups` and `key`. A doc comment would replace the description of that command.
+// The commands below `backups`, `key` and `jobs`. A doc comment would replace the description of that command.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum AddedCommand {
     Drill(Box<DrillArgs>),
     Rekey(RekeyArgs),
     #[command(skip)]
     Key(KeyCommand),
+    #[command(skip)]
+    Finish(Box<FinishArgs>),
+}
+
+#[derive(Subcommand)]
+enum AddedJobsCommand {
+    Finish(Box<FinishArgs>),
 }
 
 /// Try out the last archives: restore, compare, search and delete them
@@ -84,6 +95,7 @@ pub(super) fn augment(command: clap::Command) -> clap::Command {
         .subcommand(key)
         .mut_subcommands(|group| match group.get_name() {
             GROUP => AddedCommand::augment_subcommands(group),
+            JOBS => AddedJobsCommand::augment_subcommands(group),
             _ => group,
         })
 }
@@ -93,6 +105,11 @@ impl AddedCommand {
     pub(super) fn of(matches: &ArgMatches) -> Result<Option<Self>, clap::Error> {
         if let Some(key) = matches.subcommand_matches(KEY) {
             return Ok(Some(AddedCommand::Key(KeyCommand::from_arg_matches(key)?)));
+        }
+        let jobs = matches.subcommand_matches(JOBS);
+        if let Some(finish) = jobs.and_then(|jobs| jobs.subcommand_matches("finish")) {
+            let args = FinishArgs::from_arg_matches(finish)?;
+            return Ok(Some(AddedCommand::Finish(args.into())));
         }
         let is_added = |it: &&ArgMatches| it.subcommand_name().is_some_and(Self::has_subcommand);
         let group = matches.subcommand_matches(GROUP).filter(is_added);
@@ -106,7 +123,7 @@ impl AddedCommand {
                 args.scope.expand()
             }
             AddedCommand::Rekey(args) => args.scope.expand(),
-            AddedCommand::Key(_) => Ok(()),
+            AddedCommand::Key(_) | AddedCommand::Finish(_) => Ok(()),
         }
     }
 
@@ -122,7 +139,46 @@ impl AddedCommand {
                 };
                 Ok(Command::Col(ColCommand::Restore(restore.into())))
             }
+            AddedCommand::Finish(args) => Ok(Command::Jobs(JobsCommand::Resume(Box::new(
+                JobsResumeArgs {
+                    id: args.run_id.clone(),
+                    moved: args.moved,
+                    tuning: args.tuning.clone(),
+                },
+            )))),
             AddedCommand::Rekey(_) | AddedCommand::Key(_) => Ok(Command::Health),
         }
     }
+}
+
+/// Finish a partitioned job whose shares are all done
+///
+/// The command checks that the shares cover everything, and does the last stages: the count, references, the manifest,
+/// --verify and --keep-last. It exits with 5 and the numbers of the shares that are missing. If the job is finished
+/// already, it exits with the code of the job and runs no hook.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Example:\n  elysiactl jobs finish --run-id night-42 --checkpoint s3://backups/jobs"
+)]
+pub(crate) struct FinishArgs {
+    /// The name of the job, as its tasks have it
+    #[arg(long, value_name = "ID", value_parser = machines::run_id)]
+    pub run_id: String,
+    /// The checkpoint of its tasks
+    #[arg(long, value_name = "DEST")]
+    pub checkpoint: String,
+    /// Confirm that this is the collection of the job, although its server has another address or cannot be recognised
+    #[arg(long)]
+    pub moved: bool,
+    /// Give up if the backup is older than this [default: as for its tasks]
+    #[arg(long, value_name = "TIME", value_parser = values::duration)]
+    pub resume_within: Option<Duration>,
+    #[command(flatten)]
+    replicas: ReplicaFlags,
+    #[command(flatten)]
+    index_key: IndexKeyFlags,
+    #[command(flatten)]
+    keys: DecryptFlags,
+    #[command(flatten)]
+    pub tuning: TuningArgs,
 }

@@ -11,7 +11,7 @@ const TEMPLATE: &str = "{about}{after-help}\n\n{usage-heading} {usage}\n\n{all-a
 const JOBS: [&str; 4] = ["backup", "restore", "copy", "clear"];
 
 /// Headings with their flags, in the order of the help.
-const GROUPS: [(&str, &str); 17] = [
+const GROUPS: [(&str, &str); 18] = [
     (
         "Selection",
         "from latest run at use-archive all exclude with-references tenant where ids property include-data schema-only skip-data \
@@ -57,6 +57,7 @@ const GROUPS: [(&str, &str); 17] = [
     ("Roles and users", "with-access new-keys-to"),
     ("Several collections", "parallel-collections fail-fast"),
     ("Resume", "resume restart resume-within moved"),
+    ("Many machines", "checkpoint partition run-id"),
     (
         "Tuning",
         "batch-size workers rate max-memory retry-for grace",

@@ -15,6 +15,7 @@ pub mod globals;
 mod help;
 pub mod job;
 pub(crate) mod keys;
+pub(crate) mod machines;
 pub mod pages;
 pub mod restore;
 pub mod subset;

@@ -271,7 +271,9 @@ pub(super) fn status_line(run: &RunState, clock: &Clock) -> Result<String> {
 impl Progress {
     fn update(&mut self, event: &Event<'_>, now: Duration) {
         let run = self.runs.of(event);
-        if matches!(event, Event::Started { .. }) && run.job.is_some() {
+        // A task starts its partitioned job once for each step.
+        if matches!(event, Event::Started { job, .. } if run.job.as_ref().is_some_and(|it| it != *job))
+        {
             self.jobs.push(JobReport::of(run));
         }
         run.update(event, now);

@@ -22,6 +22,7 @@ pub use metrics::Metrics;
 pub use progress_file::ProgressFile;
 pub use quiet::Quiet;
 pub use run_state::{RunState, SHOWN_REJECTS, Speed};
+pub(crate) use shapes::status;
 pub use slots::Slots;
 pub use terminal::{Drawing, Terminal};
 pub use words::{Detail, load_of, progress_of};

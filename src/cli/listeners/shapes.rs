@@ -33,7 +33,7 @@ pub(super) struct Field<'a> {
 }
 
 #[derive(Serialize)]
-pub(super) struct StatusBody<'a> {
+pub(crate) struct StatusBody<'a> {
     pub(super) kind: Option<String>,
     pub(super) subject: &'a str,
     pub(super) doing: Option<&'a str>,
@@ -150,7 +150,7 @@ impl JobReport {
     }
 }
 
-pub(super) fn status(run: &RunState, now: Duration) -> StatusBody<'_> {
+pub(crate) fn status(run: &RunState, now: Duration) -> StatusBody<'_> {
     StatusBody {
         kind: run.kind.map(|kind| kind.to_string()),
         subject: &run.subject,

@@ -29,8 +29,9 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     };
     let ends = Connections::to(run.connect(purpose)?);
     let is_append_only = is_append_only(run, &ends, !args.is_piped())?;
+    let needs_folder = is_append_only || run.place.0.is_some();
     let args = &BackupArgs {
-        format: args.format.or(is_append_only.then_some(FormatArg::Jsonl)),
+        format: args.format.or(needs_folder.then_some(FormatArg::Jsonl)),
         ..args.clone()
     };
     let session = run.session(&args.tuning, &args.resume)?;
@@ -47,6 +48,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     }
     let destination = if args.is_piped() {
         run.refuse_piped_access()?;
+        run.refuse_pipe_with_checkpoint()?;
         run.outgoing(&session).await?
     } else {
         args.folder()?

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::super::args::added::JobsResumeFlags;
+use super::super::args::added_commands::FinishArgs;
 use super::super::args::job::ResumeArgs;
 use super::super::args::restore::RestoreArgs;
 use super::super::args::tools::{
@@ -15,7 +16,7 @@ use super::super::render::render_table;
 use super::request::Connections;
 use super::{Done, Run, connect};
 use crate::api::{Limits, Request};
-use crate::commands::request::Work;
+use crate::commands::request::{Task, Work};
 use crate::commands::run::{RunState, RunStatus};
 use crate::commands::{self, Endpoint, Entry, Recorded, Session};
 use crate::count::{counted, grouped};
@@ -36,7 +37,7 @@ pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
 }
 
 fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
-    let state = StateDir::look(&run.state_dir()?);
+    let state = run.jobs_with_shares()?;
     let (all, mut runs) = (commands::list_jobs(&state)?, RunState::all(&state)?);
     let is_shown = |status: &str| !args.unfinished || !matches!(status, "done" | "failed");
     let jobs = all.iter().filter(|job| is_shown(commands::status(job)));
@@ -115,6 +116,7 @@ fn row(listed: &Listed) -> Vec<String> {
         let done = state.tally.accepted + state.tally.rejected;
         row[1] = state.spec.identity.noun();
         row[2] = state.collection().to_owned();
+        row[2].extend(commands::run_id_of(state).map(|id| format!(" ({id})")));
         row[4] = match state.total {
             Some(total) if !state.is_done => {
                 format!("{}/{}", grouped(done), grouped(total))
@@ -168,13 +170,14 @@ fn members(listed: &Listed) -> Value {
                 "exit_code": state.last_exit_code(),
                 "started": state.started,
                 "run": commands::run_of(state),
+                "run_id": commands::run_id_of(state),
             })
         }
     }
 }
 
 fn show(run: &Run, args: &JobArgs) -> Result<Done> {
-    let state = StateDir::look(&run.state_dir()?);
+    let state = run.jobs_with_shares()?;
     let all = commands::list_jobs(&state)?;
     let id = match Entry::find(&state, &args.id)? {
         Entry::Job(id) => id,
@@ -259,6 +262,36 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     run.done(runner.run_recorded(&recorded).await)
 }
 
+/// `jobs finish`, with the request and the connection that the tasks have recorded.
+pub(super) async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
+    let wish = ResumeArgs {
+        resume: true,
+        restart: false,
+        moved: args.moved,
+    };
+    let session = run.session(&args.tuning, &wish)?;
+    let Some(job) = session.state.jobs()?.pop() else {
+        let message = format!(
+            "no task has started a job with the run id `{}`",
+            args.run_id
+        );
+        return Err(Error::new(Kind::NotFound, message).with_hint(
+            "run `elysiactl jobs ls` for a list of jobs, and read the output of the tasks",
+        ));
+    };
+    let mut recorded = Recorded::of_job(&session.state, &job.state?)?;
+    let ends = reconnect_for(run, &recorded)?;
+    let request = &mut recorded.request;
+    request
+        .partition
+        .iter_mut()
+        .for_each(|it| it.task = Task::Finish);
+    request.limits = run.limits(&args.tuning, request.limits.clone())?;
+    request.limits.resume_within = args.resume_within.unwrap_or(request.limits.resume_within);
+    let runner = run.runner(&session, &ends, request)?;
+    run.done(runner.run_recorded(&recorded).await)
+}
+
 /// `col restore --retry-rejects`, with the connection that the earlier job has recorded.
 pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Result<Done> {
     let session = run.session(&args.tuning, &args.resume)?;
@@ -272,8 +305,7 @@ pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Re
 
 async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
     // Without the check for free space: a full disk must not keep a collection blocked.
-    let mut session =
-        run.plain_session(StateDir::look(&run.state_dir()?), Duration::from_secs(20))?;
+    let mut session = run.plain_session(run.jobs()?, Duration::from_secs(20))?;
     session.is_moved = args.moved;
     let jobs = &session.state;
     let ended = match Entry::find(jobs, &args.id)? {
@@ -322,8 +354,11 @@ async fn cancel_job(run: &Run, session: &Session, args: &JobsCancelArgs, id: &Jo
 
 fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
     // Without the check for free space: this command frees it.
-    let state = StateDir::look(&run.state_dir()?);
+    let state = run.jobs()?;
     let pruned = commands::prune_jobs(&state, args.older_than, args.dry_run)?;
+    if let Some(checkpoint) = state.checkpoint().filter(|_| !args.dry_run) {
+        commands::delete_empty_logs(checkpoint)?;
+    }
     let word = if args.dry_run {
         "would be deleted"
     } else {

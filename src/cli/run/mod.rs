@@ -7,6 +7,7 @@ mod access;
 mod archives;
 mod backup;
 mod backups;
+mod checkpoint;
 mod clear;
 mod collections;
 mod completion;
@@ -51,7 +52,9 @@ use crate::commands::{Endpoint, FIRST_LOOK, Session, Unfinished};
 use crate::engine::{self, Stop};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
+use crate::job::JobId;
 use crate::journal::StateDir;
+use checkpoint::JobPlace;
 use connect::Connected;
 use monitor::Monitor;
 use surroundings::Resumed;
@@ -62,14 +65,16 @@ pub(super) struct Done {
     code: ExitCode,
     archives: Vec<String>,
     error: Option<Error>,
+    /// True if another process has the result of the job.
+    is_step: bool,
 }
 
 impl From<Error> for Done {
     fn from(error: Error) -> Self {
         Done {
             code: (&error).into(),
-            archives: Vec::new(),
             error: Some(error),
+            ..Done::default()
         }
     }
 }
@@ -85,8 +90,13 @@ pub fn run() -> ExitCode {
         Ok(()) => CommandLine::parse(words.clone(), &environment),
         Err(error) => Err(Refusal::Usage(error)),
     };
-    match parsed.and_then(|line| surroundings::recall(&words, line, &mut environment)) {
-        Ok((line, resumed)) => run_line(line, environment, resumed),
+    let mut place = JobPlace::default();
+    let recalled = parsed.and_then(|line| {
+        place = JobPlace::open(&line, &environment).map_err(Refusal::Usage)?;
+        surroundings::recall(&words, line, &place, &mut environment)
+    });
+    let code = match recalled {
+        Ok((line, resumed)) => run_line(line, environment, (resumed, place.clone())),
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
             let settings = Settings {
@@ -95,7 +105,9 @@ pub fn run() -> ExitCode {
             };
             end_early(settings, Streams::of_process(ColorChoice::Auto), &error)
         }
-    }
+    };
+    place.0.inspect(|checkpoint| checkpoint.close());
+    code
 }
 
 fn print_text(text: &str, code: ExitCode) -> ExitCode {
@@ -110,7 +122,11 @@ fn print_text(text: &str, code: ExitCode) -> ExitCode {
     code
 }
 
-fn run_line(line: CommandLine, environment: Environment, resumed: Resumed) -> ExitCode {
+fn run_line(
+    line: CommandLine,
+    environment: Environment,
+    (resumed, place): (Resumed, JobPlace),
+) -> ExitCode {
     let invocation = line.invocation.clone();
     let settings = invocation.cli.output.settings(invocation.is_dry_run());
     let color = settings.color;
@@ -125,13 +141,21 @@ fn run_line(line: CommandLine, environment: Environment, resumed: Resumed) -> Ex
         Err(error) => return end_early(settings, Streams::of_process(color), &error),
     };
     // Without a state directory, no command about jobs is printed.
-    if let Ok(path) = connect::state_dir(&invocation, &environment) {
-        screen.names.set_state_dir(&path);
+    let state_dir = place.path(&line, &environment).ok();
+    match (&place.0, &state_dir) {
+        (Some(checkpoint), _) => screen.names.set_place("--checkpoint", checkpoint.place()),
+        (None, Some(path)) => {
+            let absolute = std::path::absolute(path);
+            screen
+                .names
+                .set_place("--state-dir", absolute.as_ref().unwrap_or(path));
+        }
+        (None, None) => {}
     }
     for warning in &resumed.warnings {
         screen.event(&Event::Warning(warning));
     }
-    let monitor = match Monitor::start(&invocation, &environment, &resumed, &mut screen) {
+    let monitor = match Monitor::start(&line, &environment, (&resumed, state_dir), &mut screen) {
         Ok(monitor) => monitor,
         Err(error) => return screen.end(&Ending::of(&error)),
     };
@@ -143,7 +167,7 @@ fn run_line(line: CommandLine, environment: Environment, resumed: Resumed) -> Ex
         Ok(runtime) => runtime,
         Err(error) => {
             let code = screen.end(&Ending::of(&error));
-            monitor.finish(code, &screen);
+            monitor.finish((code, false), &screen);
             return code;
         }
     };
@@ -155,6 +179,7 @@ fn run_line(line: CommandLine, environment: Environment, resumed: Resumed) -> Ex
         gave_up: Arc::default(),
         sessions: Arc::default(),
         resumed,
+        place,
     };
     let mut done = runtime
         .block_on(run.command_or_signal())
@@ -171,7 +196,15 @@ fn run_line(line: CommandLine, environment: Environment, resumed: Resumed) -> Ex
         rejects: &rejects,
         reports: &reports,
     });
-    monitor.finish(code, &screen);
+    if let Some(checkpoint) = &run.place.0 {
+        let texts = done
+            .error
+            .iter()
+            .flat_map(|it| [Some(it.message()), it.kept(), it.hint()]);
+        let files = rejects.iter().chain(&reports).map(String::as_str);
+        checkpoint.keep_if_named(texts.flatten().chain(files));
+    }
+    monitor.finish((code, done.is_step), &screen);
     code
 }
 
@@ -186,6 +219,7 @@ pub(super) struct Run {
     /// The number of sessions so far. The last one decides how long the grace period is.
     sessions: Arc<AtomicUsize>,
     resumed: Resumed,
+    place: JobPlace,
 }
 
 /// The time to finish after a signal, for commands without --grace.
@@ -209,7 +243,14 @@ impl Run {
             "interrupted: running requests did not finish within --grace",
         );
         match self.screen.job() {
-            Some(job) => error.with_hint(format!("to continue, run `elysiactl jobs resume {job}`")),
+            Some(job) => {
+                let owed = || self.jobs()?.obligations_of(&JobId::parse(&job)?);
+                let mut hint = format!("to continue, run `elysiactl jobs resume {job}`");
+                if let Some(owed) = owed().unwrap_or_default().first() {
+                    hint += &format!("; {owed}, which `elysiactl jobs cancel {job}` undoes");
+                }
+                error.with_hint(hint)
+            }
             None => error
                 .with_kept("no job was started")
                 .with_hint("run the same command again"),
@@ -218,10 +259,12 @@ impl Run {
 
     async fn command(&self) -> Result<Done> {
         self.load_keys()?;
+        self.fetch_jobs()?;
         if let Some(command) = &self.line.added_command {
             return match command {
                 AddedCommand::Drill(args) => drill::run(self, args).await,
                 AddedCommand::Rekey(args) => keys::rekey(self, args).await,
+                AddedCommand::Finish(args) => jobs::finish(self, args).await,
                 AddedCommand::Key(KeyCommand::New { file }) => keys::new_key(self, file),
             };
         }
@@ -258,16 +301,16 @@ impl Run {
     }
 
     fn state_dir(&self) -> Result<PathBuf> {
-        connect::state_dir(&self.invocation, &self.environment)
+        self.place.path(&self.line, &self.environment)
     }
 
     /// A dry run changes nothing, not even on this machine.
     fn state(&self) -> Result<StateDir> {
-        let path = self.state_dir()?;
         match self.is_dry_run() {
-            true => Ok(StateDir::look(&path)),
+            true => self.jobs(),
             false => {
-                let state = StateDir::open(&path)?;
+                let state =
+                    StateDir::open(&self.state_dir()?)?.with_checkpoint(self.place.0.clone());
                 if let Some(warning) = state.warning() {
                     self.screen.event(&Event::Warning(warning));
                 }

@@ -40,6 +40,7 @@ impl From<Outcomes> for Done {
         Done {
             code: ExitCode(outcomes.exit_code()),
             archives: archives.map(|path| path.display().to_string()).collect(),
+            is_step: outcomes.is_step,
             error: outcomes.error.map(|(_, error)| error),
         }
     }
@@ -105,6 +106,7 @@ impl Run {
         mut request: Request,
     ) -> Result<Done> {
         ends.check_protected(&request.work.needs())?;
+        request.partition = self.partition()?;
         let runner = self.runner(session, ends, &mut request)?;
         self.done(runner.run(&request).await)
     }
@@ -116,7 +118,8 @@ impl Run {
         ends: &Connections,
         request: &mut Request,
     ) -> Result<Runner> {
-        let surroundings = Surroundings::of(&self.line, &self.environment, &self.resumed);
+        let surroundings =
+            Surroundings::of(&self.line, &self.environment, &self.resumed).at(&self.place);
         request.caller = serde_json::to_value(surroundings).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the command line").with_cause(cause)
         })?;
@@ -151,6 +154,11 @@ impl Run {
             self.show_pruned(pruned, plan.verdicts.len(), false)?;
         }
         self.show_drilled(&outcomes.drilled)?;
+        if let (Some((shares, missing)), true) = (&outcomes.shares, self.invocation.cli.output.json)
+        {
+            let members = serde_json::json!({"shares": shares, "missing": missing});
+            self.screen.data_of("shares", String::new, members)?;
+        }
         Ok(outcomes.into())
     }
 

@@ -37,6 +37,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         });
     }
     run.refuse_piped_access()?;
+    run.refuse_pipe_with_checkpoint()?;
     run.with_input(async |file| {
         let args = RestoreArgs {
             files: vec![file],

@@ -15,7 +15,7 @@ use crate::cli::args::job::TuningArgs;
 use crate::cli::args::tools::JobsCommand;
 use crate::cli::args::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::config::places;
-use crate::cli::run::connect;
+use crate::cli::run::checkpoint::JobPlace;
 use crate::commands::{Entry, Recorded};
 use crate::error::Result;
 use crate::journal::StateDir;
@@ -28,6 +28,8 @@ const OF_LOG: [&str; 2] = ["log_file", "log_format"];
 const OF_KEYS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key"];
 const PATHS: [&str; 2] = ["log_file", "metrics_file"];
 const HOOKS: [&str; 2] = ["on_success", "on_failure"];
+/// With the paths of keys, the only flags that a checkpoint has. The request has the limits.
+const PORTABLE: [&str; 5] = ["timeout", "transport", "wait_for_server", "grace", "report"];
 /// Its path is a secret.
 const PING: &str = "ping_url";
 
@@ -108,6 +110,20 @@ impl Surroundings {
             has_ping: resumed.has_ping || line.given(PING).is_some(),
         }
     }
+
+    /// What may be recorded at this place, and believed. Nothing in a checkpoint starts a program or chooses a file to write.
+    pub fn at(mut self, place: &JobPlace) -> Self {
+        if place.0.is_none() {
+            return self;
+        }
+        let is_harmless = |id: &str| PORTABLE.contains(&id) || OF_KEYS.contains(&id);
+        self.flags.retain(|id, _| is_harmless(id));
+        Surroundings {
+            flags: self.flags,
+            has_ping: self.has_ping,
+            ..Surroundings::default()
+        }
+    }
 }
 
 /// The command line and the environment with what the named job has recorded. Starts the program again if that is an
@@ -115,13 +131,14 @@ impl Surroundings {
 pub(super) fn recall(
     words: &[OsString],
     line: CommandLine,
+    place: &JobPlace,
     environment: &mut Environment,
 ) -> Result<(CommandLine, Resumed), Refusal> {
     let is_resume = matches!(
         line.invocation.cli.command,
         Command::Jobs(JobsCommand::Resume(_))
     );
-    let Ok(Some(recorded)) = named_job(&line, environment) else {
+    let Ok(Some(recorded)) = named_job(&line, place, environment) else {
         return Ok((line, Resumed::default()));
     };
     let mut resumed = Resumed {
@@ -132,7 +149,7 @@ pub(super) fn recall(
     let Ok(found) = serde_json::from_value::<Surroundings>(recorded.request.caller) else {
         return Ok((line, resumed));
     };
-    let id = &recorded.main.id;
+    let (id, found) = (&recorded.main.id, found.at(place));
     if !recorded.is_trusted {
         resumed.warnings.push(format!(
             "the folder of job {id} belongs to another user, or others may write to it; its recorded hooks, metrics, log and --env-file are not used"
@@ -209,19 +226,31 @@ fn flag(id: &str) -> String {
 }
 
 /// The request of the job that `jobs resume` or `jobs cancel` names.
-fn named_job(line: &CommandLine, environment: &Environment) -> Result<Option<Recorded>> {
-    let jobs =
-        || connect::state_dir(&line.invocation, environment).map(|path| StateDir::look(&path));
+fn named_job(
+    line: &CommandLine,
+    place: &JobPlace,
+    environment: &Environment,
+) -> Result<Option<Recorded>> {
+    let jobs = || {
+        place.fetch(line)?;
+        place
+            .path(line, environment)
+            .map(|path| StateDir::look(&path))
+    };
     match &line.invocation.cli.command {
-        Command::Jobs(JobsCommand::Resume(args)) => Entry::find(&jobs()?, &args.id)?
-            .to_resume(&jobs()?)
-            .map(Some),
-        Command::Jobs(JobsCommand::Cancel(args)) => match Entry::find(&jobs()?, &args.id)? {
-            Entry::Job(id) => {
-                Recorded::of_job(&jobs()?, &crate::commands::state_of_job(&jobs()?, &id)?).map(Some)
+        Command::Jobs(JobsCommand::Resume(args)) => {
+            let jobs = jobs()?;
+            Entry::find(&jobs, &args.id)?.to_resume(&jobs).map(Some)
+        }
+        Command::Jobs(JobsCommand::Cancel(args)) => {
+            let jobs = jobs()?;
+            match Entry::find(&jobs, &args.id)? {
+                Entry::Job(id) => {
+                    Recorded::of_job(&jobs, &crate::commands::state_of_job(&jobs, &id)?).map(Some)
+                }
+                run => run.to_resume(&jobs).map(Some),
             }
-            run => run.to_resume(&jobs()?).map(Some),
-        },
+        }
         _ => Ok(None),
     }
 }

@@ -1,4 +1,4 @@
-//! What a user calls a file that has another path during a run, such as standard input; and the state directory
+//! What a user calls a file that has another path during a run, such as standard input; and the place of the jobs
 //! in the commands that messages print.
 
 use std::borrow::Cow;
@@ -15,11 +15,11 @@ use crate::sync::Mutex;
 #[derive(Default)]
 pub struct Names {
     paths: Mutex<Vec<(String, String)>>,
-    /// The flag with the state directory, quoted for a shell.
-    state_dir: OnceLock<String>,
+    /// The flag that says where the jobs are, with its value quoted for a shell.
+    place: OnceLock<String>,
 }
 
-/// How the printed commands begin that need the state directory.
+/// How the printed commands begin that need the place of the jobs.
 const ABOUT_JOBS: [&str; 2] = ["elysiactl jobs ", "elysiactl col restore --retry-rejects "];
 
 impl Names {
@@ -31,24 +31,20 @@ impl Names {
         names.push((path.to_owned(), name.to_owned()));
     }
 
-    /// Adds this state directory to printed commands from now on, so that they work in any folder and any shell.
-    pub(crate) fn set_state_dir(&self, path: &Path) {
-        let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    /// Adds this flag to printed commands about jobs from now on, so that they work in any folder and any shell.
+    pub(crate) fn set_place(&self, flag: &str, path: &Path) {
         if let Ok(quoted) = shlex::try_quote(&path.to_string_lossy()) {
-            self.state_dir
-                .get_or_init(|| format!(" --state-dir {quoted}"));
+            self.place.get_or_init(|| format!(" {flag} {quoted}"));
         }
     }
 
     /// Completes the commands between backticks.
-    fn with_state_dir(&self, text: &str) -> Option<String> {
-        let flag = self
-            .state_dir
-            .get()
-            .filter(|_| text.contains("`elysiactl "))?;
+    fn with_place(&self, text: &str) -> Option<String> {
+        let flag = self.place.get().filter(|_| text.contains("`elysiactl "))?;
         let complete = |span: &str| {
             let is_about_jobs = ABOUT_JOBS.iter().any(|start| span.starts_with(start));
-            let needs_flag = is_about_jobs && !span.contains(" --state-dir ");
+            let has_place = span.contains(" --state-dir ") || span.contains(" --checkpoint ");
+            let needs_flag = is_about_jobs && !has_place;
             [span, if needs_flag { flag } else { "" }].concat()
         };
         Some(text.split('`').map(complete).collect::<Vec<_>>().join("`"))
@@ -57,7 +53,7 @@ impl Names {
     /// A text with the names.
     pub fn in_text<'a>(&self, text: &'a str) -> Cow<'a, str> {
         let mut text = self
-            .with_state_dir(text)
+            .with_place(text)
             .map_or(Cow::Borrowed(text), Cow::Owned);
         for (path, name) in &*self.paths.lock() {
             if text.contains(path) {

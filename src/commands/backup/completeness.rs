@@ -12,6 +12,7 @@ use crate::commands::identity::replicas;
 use crate::commands::identity::{Same, ask, ask_activating};
 use crate::commands::reconcile::{Census, Since};
 use crate::commands::session::notes::began;
+use crate::commands::session::shares::SHARES;
 use crate::commands::source::list_aliases;
 use crate::commands::tenants::activation::UNCOUNTED;
 use crate::commands::{lookup, reconcile};
@@ -176,8 +177,9 @@ impl Backup<'_> {
     /// Objects that were missing temporarily, for example because a node was down, are found when everything is read
     /// again. If objects are missing a second time, the archive records their number.
     pub(super) fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
-        // What was sent to a pipe cannot be taken back.
-        if lost == 0 || self.request.delivery.is_some() || READ_AGAIN.is_in(&self.state) {
+        // What was sent to a pipe cannot be taken back, and the tasks of a partitioned job have ended.
+        let is_final = self.request.delivery.is_some() || SHARES.is_in(&self.state);
+        if lost == 0 || is_final || READ_AGAIN.is_in(&self.state) {
             return Ok(());
         }
         self.folder

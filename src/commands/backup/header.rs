@@ -21,6 +21,7 @@ use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::format::Codec;
 use crate::job::{Job, Verdict};
+use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 use crate::storage::small_file::to_bytes;
 use crate::storage::{Local, Storage as _};
@@ -32,6 +33,18 @@ const MOST_IN_A_SECOND: u32 = 10_000;
 
 /// The file in the workspace with the start of the archive.
 const OPENING: &str = "opening";
+
+/// Refuses to continue an archive that the passphrase of this run would not open.
+pub(super) fn check_passphrase(folder: &JobFolder) -> Result<()> {
+    let opening: Option<Opening> = workspace(folder).load(OPENING)?;
+    if !opening.is_some_and(|it| it.has_other_passphrase()) {
+        return Ok(());
+    }
+    let message = format!("job {} was started with another passphrase", folder.id());
+    Err(Error::new(Kind::Mismatch, message)
+        .with_kept("nothing was changed")
+        .with_hint("pass that passphrase, or start over with --restart"))
+}
 
 impl Backup<'_> {
     /// The name contains the second in which the backup started; if it is taken, a number is added.
@@ -170,7 +183,9 @@ impl Backup<'_> {
             ARCHIVE.set(state, &archive.name().to_owned());
             state.archives = vec![archive.path().display().to_string()];
         })?;
-        self.lease.names(archive.name())?;
+        self.lease
+            .iter()
+            .try_for_each(|it| it.names(archive.name()))?;
         archive.create(self.sink_options())?;
         Ok(Created {
             archive: archive.name().to_owned(),
@@ -226,8 +241,8 @@ impl Backup<'_> {
             return Ok(());
         }
         // The manifest publishes an append-only archive.
-        if self.request.is_append_only && self.lease.is_lost() {
-            return Err(self.lease.lost());
+        if self.request.is_append_only {
+            self.check_lease()?;
         }
         self.check_base()?;
         let ending = self.ending(job, facts, census)?;
@@ -304,11 +319,14 @@ impl Backup<'_> {
         stream.finish(&job.receipts_in_order(), &ending).await
     }
 
+    fn check_lease(&self) -> Result<()> {
+        let lost = self.lease.as_ref().filter(|lease| lease.is_lost());
+        lost.map_or(Ok(()), |lease| Err(lease.lost()))
+    }
+
     pub(super) fn publish(&self, facts: &BackupFacts) -> Result<()> {
         // Whoever took over may be deleting the archive.
-        if self.lease.is_lost() {
-            return Err(self.lease.lost());
-        }
+        self.check_lease()?;
         if self.lineage.is_version_2() {
             self.keep_from_workspace()?;
         }

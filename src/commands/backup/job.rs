@@ -39,7 +39,8 @@ pub(super) struct Backup<'a> {
     pub(super) unselected: Arc<AtomicU64>,
     pub(super) guard: Arc<Guard>,
     pub(super) storage: Arc<dyn Storage>,
-    pub(super) lease: Lease,
+    /// `None` for a share, which neither creates nor publishes the archive.
+    pub(super) lease: Option<Lease>,
     pub(super) folder: Arc<JobFolder>,
     pub(super) state: State,
     pub(super) resumed: u32,

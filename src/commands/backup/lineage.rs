@@ -144,7 +144,7 @@ impl Lineage {
         let destination = lookup::absolute(&storage.path(""))?;
         let series = self.series.as_deref().unwrap_or_default();
         let name = tenants_hash([destination.as_str(), series]);
-        Ok(session.state.path().join("indexes").join(name))
+        Ok(session.state.lasting_path().join("indexes").join(name))
     }
 }
 

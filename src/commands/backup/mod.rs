@@ -17,6 +17,7 @@ mod papers;
 mod plan;
 mod replicas;
 mod request;
+mod shares;
 mod stream;
 mod verb;
 mod versions;
@@ -33,11 +34,12 @@ use super::lookup::{self, LiveCollection};
 use super::request::{BackupOptions, BlockedUntil, Work};
 use super::server::Server;
 use super::session::notes::{ARCHIVE, RESUMED, SERVER_TIME};
+use super::session::shares::{Part, SHARE};
 use super::session::{Claimed, Outcome, Running, Session, Unfinished, is_published};
 use super::source::{Reads, SourceState};
 use super::verify::stage;
 use crate::error::{Error, Kind, Result};
-use crate::job::Identity;
+use crate::job::{Bounds, Identity};
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::pipe::Selection;
 use crate::storage::{self, Storage, Writing};
@@ -78,8 +80,9 @@ pub fn kept_after(state: &State) -> Result<Option<NonZeroU32>> {
 }
 
 impl BackupOptions {
-    fn reads(&self) -> Reads<'_> {
+    fn reads<'a>(&'a self, within: Option<&'a [Bounds]>) -> Reads<'a> {
         Reads {
+            within,
             collection: &self.collection,
             tenants: &self.tenants,
             inactive: self.inactive,
@@ -94,7 +97,12 @@ impl BackupOptions {
             is_group_readable: self.is_group_readable,
             is_append_only: self.is_append_only,
         };
-        storage::open_for_backup(&self.destination, &session.context().policy, writing)
+        let storage =
+            storage::open_for_backup(&self.destination, &session.context().policy, writing)?;
+        Ok(match session.state.checkpoint() {
+            Some(checkpoint) => checkpoint.fence(storage),
+            None => storage,
+        })
     }
 }
 
@@ -200,7 +208,9 @@ impl Operation for BackupOperation<'_> {
             activated = earlier.activated(&request.collection)?;
             reads_again = self.is_read_again(earlier)?;
         }
-        let seen = SourceState::look(session, client, &found, request.reads(), &activated).await?;
+        let ranges = earlier.map(ranges_of_share).transpose()?.flatten();
+        let reads = request.reads(ranges.as_deref());
+        let seen = SourceState::look(session, client, &found, reads, &activated).await?;
         let lineage = match earlier.filter(|it| it.continues() && !session.is_dry_run) {
             Some(earlier) => Lineage::of(&earlier.folder)?,
             None => {
@@ -251,7 +261,11 @@ impl Operation for BackupOperation<'_> {
         check_destination(self.storage.check_permitted(), self.destination_flag)
     }
 
-    async fn check(&mut self, planned: &BackupPlan, _: Option<&Earlier>) -> Result<()> {
+    async fn check(&mut self, planned: &BackupPlan, earlier: Option<&Earlier>) -> Result<()> {
+        // The task that has made the plan has checked all this.
+        if earlier.is_some_and(|it| SHARE.is_in(&it.state)) {
+            return Ok(());
+        }
         let (session, request, client) = (self.session, self.request, &self.client);
         let BackupPlan { found, seen, .. } = planned;
         plan::warn_of_missing_targets(session, client, &found.definition).await?;
@@ -280,6 +294,7 @@ impl Operation for BackupOperation<'_> {
                 state.job
             ))));
         }
+        header::check_passphrase(&earlier.folder)?;
         if !is_published(state) {
             plan.seen.check_selection(state)?;
         }
@@ -394,12 +409,12 @@ impl Operation for BackupOperation<'_> {
         } = verb;
         // The guard holds a reference to the folder.
         drop(guard);
-        let outcome = match outcome {
-            Err(_) if lease.is_lost() => Err(lease.lost()),
-            outcome => outcome,
-        };
+        let outcome = outcome.map_err(|error| match &lease {
+            Some(lease) if lease.is_lost() => lease.lost(),
+            _ => error,
+        });
         // If the run failed, its error is returned instead of this one.
-        let ended = lease.end(outcome.is_ok());
+        let ended = lease.map_or(Ok(()), |lease| lease.end(outcome.is_ok()));
         let summary = match outcome {
             Ok(summary) => summary,
             Err(error) if is_lacking(&folder, &error)? => {
@@ -448,18 +463,31 @@ fn archive_name(folder: &JobFolder) -> Result<String> {
     Ok(name.unwrap_or_default().to_string_lossy().into_owned())
 }
 
-/// A job that has just started and must yield to another host is deleted.
+/// The ranges of its lanes, if the job is a share.
+fn ranges_of_share(earlier: &Earlier) -> Result<Option<Vec<Bounds>>> {
+    let Some(share @ Part::Share { .. }) = Part::of(&earlier.state)? else {
+        return Ok(None);
+    };
+    let lanes = earlier.folder.open_store()?.job.lanes.into_iter();
+    let own = lanes.filter(|lane| share.has(lane.id));
+    Ok(Some(own.map(|lane| lane.bounds).collect()))
+}
+
+/// A job that has just started and must yield to another host is deleted. A share writes under the lease of its job.
 async fn take_lease(
     session: &Session,
     storage: &Arc<dyn Storage>,
     request: &BackupOptions,
     claimed: Claimed,
-) -> Result<(Claimed, Lease)> {
+) -> Result<(Claimed, Option<Lease>)> {
     let state = &claimed.state;
+    if SHARE.is_in(state) {
+        return Ok((claimed, None));
+    }
     let archive = ARCHIVE.of(state)?;
     let (name, job) = (&request.collection, &state.job);
     match Lease::take(session, storage, name, job, archive.as_ref()).await {
-        Ok(lease) => Ok((claimed, lease)),
+        Ok(lease) => Ok((claimed, Some(lease))),
         Err(error) => {
             let folder = Arc::into_inner(claimed.folder).filter(|_| !claimed.is_resumed);
             folder.map_or(Ok(()), |folder| discard(folder, state))?;

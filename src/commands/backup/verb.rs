@@ -80,7 +80,8 @@ impl Verb for Backup<'_> {
             let unfinished = self.unfinished_archive(facts)?;
             let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
             let source = self.watching_block(self.wanted_objects()?);
-            return Ok(Ends::new(source, sink).expecting(Some(survey.wanted)));
+            let ends = Ends::new(source, sink).expecting(Some(survey.wanted));
+            return Ok(ends.with_lanes(self.lanes_of_shares().await?));
         }
         self.begin_reading(job.receipts.is_empty())?;
         let tenants = if !self.request.schema_only {
@@ -102,7 +103,8 @@ impl Verb for Backup<'_> {
             ),
             None => Ends::new(source, sink),
         };
-        Ok(ends.expecting(Some(facts.created()?.counted)))
+        let ends = ends.expecting(Some(facts.created()?.counted));
+        Ok(ends.with_lanes(self.lanes_of_shares().await?))
     }
 
     fn summary(&self, job: &Job, facts: &BackupFacts) -> Result<Summary> {

@@ -30,7 +30,10 @@ pub(super) async fn save(
     plan: &ClearPlan,
     destination: &Path,
 ) -> Result<ArchivedCopy> {
-    let (session, wanted) = (driver.session, backup_request(request, destination)?);
+    let (session, mut wanted) = (driver.session, backup_request(request, destination)?);
+    if session.state.checkpoint().is_some() {
+        wanted.format = Format::Jsonl;
+    }
     check_provable(session, &plan.client, &request.collection, "--backup-to").await?;
     let storage = wanted.storage(session).map_err(unsaved)?;
     let outcome = back_up(driver, server, &wanted, storage, Follow::Always).await;

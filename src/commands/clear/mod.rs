@@ -141,6 +141,21 @@ impl Operation for ClearOperation<'_> {
         check_address(self.session, job, &self.client)
     }
 
+    /// A late process could delete the collection that this one has re-created, with all that was written to it since.
+    fn check_takeover(&self, job: &State) -> Result<()> {
+        if job.spec.identity.setting("method") == Some(ClearMethod::ById.name()) {
+            return Ok(());
+        }
+        let (id, name) = (&job.job, job.collection());
+        let message =
+            format!("job {id} deletes collection `{name}`, and its process may still be alive");
+        Err(Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed by this run")
+            .with_hint(format!(
+                "make sure that the process has ended, then run `elysiactl jobs resume {id}`"
+            )))
+    }
+
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ClearPlan> {
         let mut plan = match self.confirmed.take() {
             Some(plan) => plan,

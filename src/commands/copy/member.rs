@@ -332,7 +332,7 @@ impl Member<'_> {
             false => sink,
         };
         // An object that existed before may already have references.
-        let sink = match self.request.merge {
+        let sink = match self.request.merge || !self.target.may_append() {
             true => sink,
             false => sink.appending_to_new_objects(),
         };

@@ -51,6 +51,7 @@ use verb::Copy;
 impl CopyOptions {
     fn reads(&self) -> Reads<'_> {
         Reads {
+            within: None,
             collection: &self.collection,
             tenants: &self.tenants,
             inactive: self.inactive,

@@ -10,6 +10,7 @@ mod clear;
 mod copy;
 mod drill;
 mod limits;
+mod partition;
 mod restore;
 
 use std::collections::BTreeSet;
@@ -31,6 +32,7 @@ pub(crate) use copy::MaxDeletes;
 pub use copy::{BlockWrites, CopyOptions};
 pub(crate) use drill::{DrillOptions, DrillSettings};
 pub use limits::Limits;
+pub(crate) use partition::{Partition, Task};
 pub use restore::{RestoreOptions, Retry};
 
 const VERSION: u32 = 1;
@@ -65,6 +67,8 @@ pub struct Request {
     /// Set if roles and users are backed up, restored or copied, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) access: Option<AccessOptions>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) partition: Option<Partition>,
     /// True if the user has confirmed every deletion in advance.
     pub(crate) is_forced: bool,
     /// What was asked for and cannot be done. Every run of the request ends with these errors.
@@ -252,6 +256,7 @@ impl Request {
             limits,
             selector: None,
             access: None,
+            partition: None,
             is_forced: false,
             left_out: Vec::new(),
             caller: Value::Null,
@@ -281,6 +286,7 @@ impl Request {
         let request = Request {
             selector: self.selector.clone(),
             access: self.access.clone(),
+            partition: self.partition.clone(),
             is_forced: self.is_forced,
             left_out: self.left_out.clone(),
             caller: self.caller.clone(),

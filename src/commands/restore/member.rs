@@ -178,7 +178,8 @@ impl Member<'_> {
             return Ok((source, sink.keeping_others()));
         }
         // An object that existed before or comes twice in the archive may already have references.
-        Ok(match self.request.merge || taken.repeated > 0 {
+        let may_have_some = self.request.merge || taken.repeated > 0;
+        Ok(match may_have_some || !target.may_append() {
             true => (source, sink),
             false => (source, sink.appending_to_new_objects()),
         })

@@ -9,6 +9,7 @@ use crate::commands::restore::member::Member;
 use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
+use crate::commands::session::shares::lanes_to_plan;
 use crate::commands::target::{Finished, FoundConflicts, dependents, with_complete};
 use crate::engine::{Ends, Verb};
 use crate::error::{Error, Result};
@@ -314,13 +315,24 @@ impl Verb for Restore<'_> {
             let ends = Ends::new(Group::of(sources), Group::of(sinks));
             return Ok(ends.expecting(Some(expected)));
         }
+        let (state, mut of_shares) = (self.folder.state()?, None::<Vec<_>>);
         for (member, facts) in self.open(job, facts) {
             let source = member.source(facts).await;
-            sources.push((member.number, source.map_err(|error| of(member, error))?));
+            let (source, objects) = (
+                source.map_err(|it| of(member, it))?,
+                facts.taken()?.expected,
+            );
+            if let Some((lanes, _)) = lanes_to_plan(&state, &member.session.tuning, objects)? {
+                let lanes = source.even_lanes(lanes).into_iter();
+                let lanes = lanes.map(|range| (member.number, range));
+                of_shares.get_or_insert_default().extend(lanes);
+            }
+            sources.push((member.number, source));
             sinks.push((member.number, member.sink(job, facts)?));
-            expected += facts.taken()?.expected;
+            expected += objects;
         }
-        Ok(Ends::new(Group::of(sources), Group::of(sinks)).expecting(Some(expected)))
+        let ends = Ends::new(Group::of(sources), Group::of(sinks));
+        Ok(ends.expecting(Some(expected)).with_lanes(of_shares))
     }
 
     fn summary(&self, job: &Job, facts: &RestoreFacts) -> Result<Summary> {

@@ -6,6 +6,7 @@ mod outcomes;
 mod recorder;
 mod retention;
 mod state;
+mod task;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,15 +22,16 @@ use super::question::Confirm;
 use super::request::{BackupOptions, Request, Work};
 use super::server::{Server, Servers};
 use super::session::{Outcome, Session};
-use super::{clear, copy, restore};
+use super::{checkpoint, clear, copy, restore};
 use crate::error::{Error, Kind, Result};
-use crate::event::Reporter;
+use crate::event::{Event, Reporter};
 use crate::retry::Policy;
 use open::Run;
 pub use outcomes::Outcomes;
 pub(crate) use outcomes::{combined_exit_code, is_resumable};
 use recorder::Recorder;
 pub(crate) use state::{RunState, RunStatus, is_verdict};
+use task::TaskOfJob;
 
 /// Gives each of the jobs that run at the same time a reporter, by the number of its slot.
 pub(crate) type SlotReporters = Arc<dyn Fn(usize) -> Arc<dyn Reporter> + Send + Sync>;
@@ -72,9 +74,31 @@ impl Caller {
             for left_out in &request.left_out {
                 outcomes.add(&*session.reporter, &left_out.subject, Err(left_out.error()));
             }
-            if let Err(error) = self.run_jobs(&driver, named, &mut outcomes).await {
+            let ran = async {
+                if session.state.checkpoint().is_some() {
+                    request.check_for_checkpoint()?;
+                }
+                match &request.partition {
+                    Some(_) if session.is_dry_run => {
+                        let note = "a dry run shows the whole job, whatever its shares have done";
+                        session.reporter.event(&Event::Note(note));
+                        self.run_jobs(&driver, named, &mut outcomes).await
+                    }
+                    Some(partition) => {
+                        let task = TaskOfJob::new(self, &driver, named, partition)?;
+                        Box::pin(task.run(&mut outcomes)).await
+                    }
+                    None => self.run_jobs(&driver, named, &mut outcomes).await,
+                }
+            };
+            if let Err(error) = ran.await {
                 let subject = request.work.kind().to_string();
+                let error = checkpoint::explain(&session, error);
                 outcomes.add(&*session.reporter, &subject, Err(error));
+            }
+            if let Some(partition) = &request.partition {
+                let reword = |(subject, error)| (subject, task::without_restart(error, partition));
+                outcomes.error = outcomes.error.map(reword);
             }
             outcomes
         })
@@ -88,12 +112,12 @@ impl Caller {
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
         let limited = |server: &Server| {
-            let mut server = server.clone();
+            let mut server = checkpoint::guarded(session, server)?;
             server.connection.allow_degraded |= request.limits.allow_degraded;
             server.replicas = request.limits.replicas.clone();
-            server
+            Ok::<_, Error>(server)
         };
-        let server = &limited(&self.servers.main);
+        let server = &limited(&self.servers.main)?;
         let transfer = Box::pin(Transfer::prepare(session, request, &self.servers)).await?;
         let driver = &Driver {
             access: transfer.as_ref(),
@@ -103,7 +127,7 @@ impl Caller {
             Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
             Work::Restore(all) => restore::restore(driver, server, all).await?,
             Work::Copy(all) => {
-                let (source, mut target) = (limited(self.servers.source()?), server.clone());
+                let (source, mut target) = (limited(self.servers.source()?)?, server.clone());
                 let is_same = source.connection.url == target.connection.url;
                 target.replicas = source
                     .replicas
@@ -199,6 +223,8 @@ impl Caller {
                 Some(run) => run.has_lost_the_server().await,
                 None => false,
             };
+            let outcome = outcome.map_err(|error| checkpoint::explain(session, error));
+            let is_last = is_last || checkpoint::fenced(session).is_some();
             (slot, number, outcome, is_last)
         };
         let first = waiting.drain(..slots).enumerate();
@@ -276,7 +302,8 @@ async fn run_member(driver: &Driver<'_>, server: &Server, number: usize) -> Resu
                 group: group.cloned().collect(),
                 ..all[number].clone()
             };
-            let is_whole_request = driver.is_by_id && driver.run.is_none();
+            let is_whole_request =
+                driver.is_by_id && driver.run.is_none() || driver.request.partition.is_some();
             let follow = if is_whole_request {
                 Follow::Never
             } else {

@@ -21,10 +21,11 @@ use crate::commands::server::Server;
 use crate::commands::session::notes::age;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
 use crate::commands::verify::stage;
-use crate::commands::{clear, lookup};
+use crate::commands::{checkpoint, clear, lookup};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::JobKind;
+use crate::journal::checkpoint::Hold;
 use crate::journal::{Listed, RunFolder, State};
 use crate::model::CollectionName;
 use crate::weaviate::{Client, Role};
@@ -37,6 +38,7 @@ pub(super) struct Run<'a> {
     client: Arc<Client>,
     /// For a clear that is resumed by its id.
     confirmed: Option<Confirmed>,
+    _hold: Option<Hold>,
 }
 
 impl<'a> Run<'a> {
@@ -50,11 +52,12 @@ impl<'a> Run<'a> {
         let client = server.client(Role::Target)?;
         let address = client.address().to_owned();
         let (key, options) = (key(request, &address)?, request.work.hash_of_options()?);
+        let key = named.map_or(key, |run| run.key.clone());
+        named.map_or(Ok(()), |run| check_address(session, run, &address))?;
+        let _hold = hold_checkpoint(driver, &key, named.is_none().then_some(&options)).await?;
         let continued = match named {
             Some(run) => {
-                let folder = session
-                    .state
-                    .open_run(&check_address(session, run, &address)?.id)?;
+                let folder = session.state.open_run(&run.id)?;
                 // A collection that was cleared is not cleared again for the same request.
                 let is_current =
                     run.kind == JobKind::Clear || age(run.started) <= session.resume_within;
@@ -73,13 +76,13 @@ impl<'a> Run<'a> {
         };
         let (folder, started) = match continued {
             Some(continued) => continued,
-            None => (session.state.create_run()?, Timestamp::now()),
+            None => (session.state.create_run(&key)?, Timestamp::now()),
         };
         let state = RunState {
             id: folder.id.clone(),
             kind: request.work.kind(),
             started,
-            key: named.map_or(key, |run| run.key.clone()),
+            key,
             options,
             collections: names.iter().map(ToString::to_string).collect(),
             address,
@@ -95,6 +98,7 @@ impl<'a> Run<'a> {
             state,
             client,
             confirmed: confirmed.filter(|_| named.is_some()),
+            _hold,
         })
     }
 
@@ -126,8 +130,11 @@ impl<'a> Run<'a> {
         let all = RunState::all(&self.session.state)?.into_iter();
         for run in all.filter(|run| run.key == self.state.key && run.id != self.state.id) {
             let is_replaced = is_verdict(code) || age(run.started) > self.session.resume_within;
+            // Every process reads all runs of its checkpoint, so that keeps only the last one.
+            let is_kept =
+                run.status(jobs) == RunStatus::Done && self.session.state.checkpoint().is_none();
             if is_replaced
-                && run.status(jobs) != RunStatus::Done
+                && !is_kept
                 && run.members(jobs).all(|job| job.is_done)
                 && let Ok(folder) = self.session.state.open_run(&run.id)
             {
@@ -222,6 +229,30 @@ impl<'a> Run<'a> {
     }
 }
 
+/// Takes the runs of this command at their checkpoint, if they have one. A typed command, which has `options`, takes a
+/// run from a process that is alive only to continue it.
+async fn hold_checkpoint(
+    driver: &Driver<'_>,
+    key: &str,
+    options: Option<&String>,
+) -> Result<Option<Hold>> {
+    let session = driver.session;
+    let Some(checkpoint) = session.state.checkpoint() else {
+        return Ok(None);
+    };
+    let log = checkpoint.log_of(key);
+    if let Some((holder, options)) = checkpoint.active_holder(&log).zip(options) {
+        let last = RunState::all(&session.state)?
+            .into_iter()
+            .rfind(|it| it.key == key);
+        let is_other = last.is_some_and(|run| run.options != *options);
+        if is_other || driver.unfinished == Unfinished::Refuse {
+            return Err(checkpoint::in_use("the run of this command", &holder));
+        }
+    }
+    checkpoint::take_over(session, checkpoint, &log).await
+}
+
 /// The run that a typed command continues, with its start. Refuses to run beside one that is still active.
 fn to_continue(
     driver: &Driver<'_>,
@@ -272,10 +303,10 @@ fn key(request: &Request, address: &str) -> Result<String> {
 }
 
 /// The collections that have no job yet must be those of the run's server, too.
-fn check_address<'a>(session: &Session, run: &'a RunState, here: &str) -> Result<&'a RunState> {
+fn check_address(session: &Session, run: &RunState, here: &str) -> Result<()> {
     let RunState { id, address, .. } = run;
     if address == here || session.is_moved {
-        return Ok(run);
+        return Ok(());
     }
     let message = format!(
         "run {id} cannot continue: it belongs to {address}, and this run connects to {here}"

@@ -21,6 +21,10 @@ pub struct Outcomes {
     pub(crate) pruned: Vec<(PrunePlan, PrunedArchives)>,
     /// What the finished drills have found.
     pub(crate) drilled: Vec<DrillResult>,
+    /// True if this process has done a part of a partitioned job, and another one has its result.
+    pub(crate) is_step: bool,
+    /// For a partitioned job that this process has found unfinished: the number of shares, and those that are missing.
+    pub(crate) shares: Option<(u32, Vec<u32>)>,
 }
 
 impl Outcomes {

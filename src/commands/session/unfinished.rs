@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value;
+
 use crate::commands::session::{Outcome, Session};
 use crate::error::{Error, Kind, Result};
+use crate::event::Event;
 use crate::job::{Identity, JobKind};
 use crate::journal::{Obligation, State};
 
@@ -58,6 +61,12 @@ pub(in crate::commands) fn earlier_outcome(session: &Session, state: &State) -> 
         session.warn(&format!(
             "the job ended with exit code {exit_code}; `elysiactl jobs show {job}` has the details"
         ));
+        let report = session.state.read_about(job, "report.json")?;
+        let report: Value = serde_json::from_slice(&report.unwrap_or_default()).unwrap_or_default();
+        let notes = report["notes"].as_array().into_iter().flatten();
+        for note in notes.filter_map(Value::as_str) {
+            session.reporter.event(&Event::Note(note));
+        }
     }
     Ok(Outcome {
         exit_code,

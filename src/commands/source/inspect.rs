@@ -88,7 +88,10 @@ impl SourceState {
         if !to_activate.is_empty() {
             lookup::check_writable(client, &found.version)?;
         }
-        let active: Vec<Tenant> = chosen.difference(&to_activate).cloned().collect();
+        let mut active: Vec<Tenant> = chosen.difference(&to_activate).cloned().collect();
+        if let Some(ranges) = reads.within {
+            active.retain(|tenant| ranges.iter().any(|range| range.touches(tenant)));
+        }
         let wanted = match reads.with_vectors {
             true => Wanted::Everything,
             false => Wanted::Properties,

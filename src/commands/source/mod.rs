@@ -6,6 +6,7 @@ mod inspect;
 pub use choice::Inactive;
 pub(super) use inspect::{SourceState, describe_aliases, list_aliases};
 
+use crate::job::Bounds;
 use crate::model::CollectionName;
 
 /// What a job reads of a collection.
@@ -18,4 +19,6 @@ pub(super) struct Reads<'a> {
     /// False to read only the definition.
     pub with_data: bool,
     pub with_vectors: bool,
+    /// The ranges of a share. Only their tenants are counted.
+    pub within: Option<&'a [Bounds]>,
 }

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
-    Continue, Marks, Same, ask, may_continue, record_move, refused, unfinished_writers,
+    Continue, Doubt, Marks, Same, ask, may_continue, record_move, refused, unfinished_writers,
 };
 use crate::commands::obligations;
 use crate::commands::session::Session;
 use crate::commands::session::notes::JOURNAL_LOST;
+use crate::commands::session::shares::PLANNED;
 use crate::commands::target::created::cancel_hint;
 use crate::commands::target::{Created, Rules, check_merge};
 use crate::count::counted;
@@ -159,7 +160,7 @@ impl Existing<'_> {
         let marks = Marks::read(&earlier.folder, &earlier.state, self.name)?;
         let policy = self.session.context().policy;
         match ask(&policy, self.client, self.name, &marks).await? {
-            Same::Unknown(_) => earlier.has_committed(),
+            Same::Unknown(_) => Ok(PLANNED.is_in(&earlier.state) || earlier.has_committed()?),
             // A different collection is refused later.
             Same::Yes(_) | Same::No(_) => Ok(true),
         }
@@ -197,11 +198,18 @@ impl Existing<'_> {
         let policy = session.context().policy;
         let same = ask(&policy, client, name, &marks).await?;
         let has_committed = match &same {
+            // The objects of other shares are there, too. The count at the end shows that all have met one collection.
+            Same::Unknown(Doubt::NoMarks(_)) if PLANNED.is_in(state) => return Ok(Fate::Continues),
             // A collection that the job has created can still be identified by its objects.
             Same::Unknown(_) if self.rules.merge && JOURNAL_LOST.is_in(state) => true,
             Same::Unknown(_) => tally(&folder.open_store()?.job).batches > 0,
             _ => true,
         };
+        if !has_committed && PLANNED.is_in(state) {
+            // A share that was killed while it repeated its first batch has left outdated witnesses.
+            marks.witnesses.clear();
+            return marks.save(folder).map(|()| Fate::Continues);
+        }
         let is_claimed = Created::claim(&folder.obligations()?, name).is_some();
         // A restart would have to delete the collection, which is not the job's.
         if let (Same::No(why), true) = (&same, is_claimed) {

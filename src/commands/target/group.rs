@@ -8,6 +8,11 @@ use crate::job::{Identity, JobId, Member, Verdict};
 use crate::model::{CollectionName, Definition};
 
 impl Target<'_> {
+    /// False if a process that was taken over may send the same references again, which would double appended ones.
+    pub fn may_append(&self) -> bool {
+        self.session.state.checkpoint().is_none()
+    }
+
     /// An unreadable definition was refused earlier.
     pub fn refers_to(&self, name: &CollectionName) -> bool {
         let mut properties = self.definition.references().into_iter().flatten();

@@ -98,16 +98,7 @@ pub(super) async fn are_honoured(store: Arc<dyn ObjectStore>, probe: Path) -> Ou
         e_tag: Some("\"00000000000000000000000000000000\"".to_owned()),
         version: Some("1".to_owned()),
     };
-    if !is_refused(put(PutMode::Update(other)).await)? {
-        return Ok(false);
-    }
-    // Another run may remove the probe at any moment.
-    for _ in 0..TRIES {
-        if is_refused(put(PutMode::Create).await)? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    Ok(is_refused(put(PutMode::Update(other)).await)? && is_refused(put(PutMode::Create).await)?)
 }
 
 fn is_refused<T>(outcome: Outcome<T>) -> Outcome<bool> {

@@ -43,7 +43,7 @@ const WINDOW: u64 = 4 << 20;
 /// An object that this process has put is looked for again this many times before it counts as gone.
 const LOOKS: u32 = 3;
 
-/// Always the same name: what a killed run leaves is removed by the next one.
+/// What a killed run leaves under this name is removed by the next one.
 const PROBE: &str = ".elysiactl-probe";
 
 /// A prefix of a bucket, used as a destination. Cheap to clone.
@@ -147,8 +147,13 @@ impl Remote {
         if let Some(known) = *self.has_conditions.lock() {
             return Ok(known);
         }
-        let are_honoured = self.ask(Action::Write, PROBE, conditions::are_honoured)?;
-        self.remove(PROBE)?;
+        let probe = |key: &str| {
+            let are_honoured = self.ask(Action::Write, key, conditions::are_honoured)?;
+            self.remove(key).map(|()| are_honoured)
+        };
+        // Another run may remove the common probe at any moment, which makes a store look careless.
+        let own = format!("{PROBE}-{}", uuid::Uuid::new_v4().simple());
+        let are_honoured = probe(PROBE)? || probe(&own)?;
         *self.has_conditions.lock() = Some(are_honoured);
         Ok(are_honoured)
     }

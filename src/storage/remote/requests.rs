@@ -6,16 +6,23 @@
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
+use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
+use tokio_util::sync::CancellationToken;
 
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::retry::Policy;
+
+/// How long a run that was asked to stop waits for an answer. It still has to undo its changes at the server.
+const AFTER_STOP: Duration = Duration::from_secs(4);
 
 #[derive(Clone)]
 pub(super) struct Requests {
     thread: Arc<IoThread>,
     policy: Policy,
+    /// Cancelled once that time has not been enough. No request is sent any more, as after a crash.
+    given_up: CancellationToken,
 }
 
 struct IoThread(Option<Runtime>);
@@ -39,6 +46,7 @@ impl Requests {
         Ok(Requests {
             thread: Arc::new(IoThread(Some(runtime))),
             policy,
+            given_up: CancellationToken::new(),
         })
     }
 
@@ -56,10 +64,22 @@ impl Requests {
             return Err(lost());
         };
         let (sender, receiver) = sync_channel(1);
-        let policy = self.policy.clone();
+        let (policy, given_up) = (self.policy.clone(), self.given_up.clone());
         runtime.spawn(async move {
+            let too_late = async {
+                policy.stop.cancelled().await;
+                tokio::time::sleep(AFTER_STOP).await;
+            };
+            let outcome = tokio::select! {
+                biased;
+                _ = given_up.run_until_cancelled(too_late) => {
+                    given_up.cancel();
+                    Err(Error::new(Kind::Interrupted, "interrupted while the object store does not answer"))
+                }
+                outcome = policy.run(doing, request) => outcome,
+            };
             // The caller may have ended.
-            let _ = sender.send(policy.run(doing, request).await);
+            let _ = sender.send(outcome);
         });
         let wait = || receiver.recv().unwrap_or_else(|_| Err(lost()));
         match Handle::try_current().map(|handle| handle.runtime_flavor()) {

@@ -7,6 +7,7 @@ use crate::error::{Error, Result};
 use crate::weaviate::grpc::status::is_unauthorised;
 use crate::weaviate::grpc::{Grpc, Method, Next, Pending};
 use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
 use crate::weaviate::wire::protobuf::Fields;
 
 impl Client {
@@ -17,6 +18,9 @@ impl Client {
         method: Method,
         message: Bytes,
     ) -> Result<Bytes> {
+        if method.patience() == Patience::Write {
+            self.may_write(false)?;
+        }
         match self.call_with_key(grpc, method, message).await {
             Ok(reply) => Ok(reply),
             Err(status) => Err(self.believe(self.refusal(grpc, &status)).await),

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
@@ -57,6 +57,9 @@ const LONGEST_WORD: usize = 32 << 20;
 /// The maximum size of a refusal. Only its text matters, which is at the start.
 const REFUSAL_LIMIT: usize = 64 << 10;
 
+/// Asked before each write. Fails with [`Kind::Locked`] if this process may not write any more.
+pub(crate) type Gate = Arc<dyn Fn() -> Result<()> + Send + Sync>;
+
 /// A client for one server; cheap to share.
 pub struct Client {
     base: reqwest::Url,
@@ -90,6 +93,7 @@ pub struct Client {
     usual_reply: AtomicUsize,
     /// The average size of the objects listed last over REST, in bytes; 0 before the first listing.
     usual_object: AtomicUsize,
+    gate: Option<Gate>,
 }
 
 /// The maximum size of a reply, which depends on the request.
@@ -131,7 +135,20 @@ impl Client {
             usual_reply: AtomicUsize::new(0),
             usual_object: AtomicUsize::new(0),
             connection: connection.clone(),
+            gate: None,
         })
+    }
+
+    pub(crate) fn with_gate(self, gate: Option<Gate>) -> Self {
+        Client { gate, ..self }
+    }
+
+    /// A setting is changed even if the gate cannot tell, because a block must end whatever else fails.
+    pub(in crate::weaviate) fn may_write(&self, is_setting: bool) -> Result<()> {
+        match self.gate.as_ref().map(|gate| gate()) {
+            Some(Err(error)) if error.kind() == Kind::Locked || !is_setting => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// The same client with these options for replicated collections. Refuses an invalid address of a node.
@@ -175,6 +192,7 @@ impl Client {
         };
         Ok(Client {
             replicated: self.replicated.clone(),
+            gate: self.gate.clone(),
             ..Client::new(&connection, self.role)?.with_replicas(&self.replicas)?
         })
     }
@@ -309,6 +327,9 @@ impl Client {
         patience: Patience,
     ) -> Result<Reply> {
         self.expect_schema(path).await?;
+        if patience == Patience::Write {
+            self.may_write(method == Method::PUT && path.starts_with("schema/"))?;
+        }
         match self.send_at_once(method, path, body, patience).await {
             Ok(reply) if reply.status.is_client_error() => {
                 self.expect_ready().await.map(|()| reply)

@@ -4,6 +4,7 @@
 //! A short page proves it only if it has as many objects as were counted before.
 
 mod by_ids;
+mod ranges;
 mod split_point;
 mod unreadable;
 

@@ -64,7 +64,7 @@ impl UnitWriter for Parts {
     }
 }
 
-/// The path of a part within its archive. Where a repeated batch cannot replace its part, the checksum tells them apart.
+/// The path of a part within its archive. Where a repeated batch must not replace its part, the checksum tells them apart.
 fn path(
     at: &Location,
     format: &dyn PartFormat,
@@ -73,7 +73,7 @@ fn path(
 ) -> String {
     let (folder, extension) = (format.folder(), format.extension());
     let mut stem = format!("{folder}/part-{lane:05}-{seq:08}");
-    if at.storage.is_append_only() {
+    if at.storage.is_append_only() || at.storage.has_late_writers() {
         stem = format!("{stem}-{}", &hex(hash)[..16]);
     }
     stem + &extension
@@ -95,6 +95,10 @@ pub(super) fn frames(at: &Location, receipts: &[&Receipt], format: &dyn PartForm
 
 /// Checks that these parts exist and have the recorded lengths.
 pub(super) fn check_written(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
+    // A share that begins need not list the parts of all others.
+    if frames.is_empty() {
+        return Ok(());
+    }
     let found = listed(at, folder)?;
     for frame in frames {
         let path = &frame.path;
@@ -129,10 +133,12 @@ pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> 
     if at.storage.is_append_only() {
         return Ok(());
     }
-    for path in listed(at, folder)?.into_keys() {
-        if !frames.iter().any(|frame| frame.path == path) {
-            at.storage.remove(&at.within(&path))?;
-        }
+    let mut unlisted = listed(at, folder)?;
+    for frame in frames {
+        unlisted.remove(&frame.path);
+    }
+    for path in unlisted.keys() {
+        at.storage.remove(&at.within(path))?;
     }
     at.storage.sync_folder(&at.within(folder))
 }

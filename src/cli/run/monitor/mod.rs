@@ -10,11 +10,11 @@ pub(super) mod watch;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::signals;
 use super::surroundings::Resumed;
-use super::{connect, signals};
 use crate::cli::args::job::MonitoringArgs;
 use crate::cli::args::tools::JobsCommand;
-use crate::cli::args::{Command, Environment, Invocation};
+use crate::cli::args::{Command, CommandLine, Environment, Invocation};
 use crate::cli::config::HookSettings;
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Metrics, ProgressFile};
@@ -46,17 +46,18 @@ pub(super) struct Monitor {
 impl Monitor {
     /// Starts what the flags and the profile ask for. Only a command that runs a job does that, and no dry run.
     pub(super) fn start(
-        invocation: &Invocation,
+        line: &CommandLine,
         environment: &Environment,
-        resumed: &Resumed,
+        (resumed, state_dir): (&Resumed, Option<PathBuf>),
         screen: &mut Screen,
     ) -> Result<Monitor> {
+        let invocation = &line.invocation;
         let Some(args) = invocation.monitoring() else {
             return Ok(Monitor::default());
         };
         serve_metrics(args, screen)?;
         // Without a state directory the command fails.
-        if let Ok(path) = connect::state_dir(invocation, environment) {
+        if let Some(path) = state_dir {
             let jobs = StateDir::look(&path);
             screen.attach(ProgressFile::start(jobs, Clock::system()));
         }
@@ -66,10 +67,13 @@ impl Monitor {
             let command = command.map(|command| Hook::parse(&command, time_limit));
             command.transpose()
         };
+        // A task does not know yet whether it will tell the end.
+        let is_task = line.given("run_id").is_some();
+        let ping = |url| Ping::new(url).map(|ping| if is_task { ping } else { ping.started() });
         let monitor = Monitor {
             on_success: hook(settings.on_success)?,
             on_failure: hook(settings.on_failure)?,
-            ping: settings.ping_url.as_ref().map(Ping::start).transpose()?,
+            ping: settings.ping_url.as_ref().map(ping).transpose()?,
             summary: Summary::default(),
             names: match &invocation.cli.command {
                 Command::Col(command) => command.typed_names().join(","),
@@ -83,8 +87,12 @@ impl Monitor {
         Ok(monitor)
     }
 
-    /// Runs the hook and sends the ping. `code` is the exit code of the process, whatever happens here.
-    pub(super) fn finish(self, code: ExitCode, screen: &Screen) {
+    /// Runs the hook and sends the ping. `code` is the exit code of the process, whatever happens here. A step of a
+    /// partitioned job only runs the hook for its own failure.
+    pub(super) fn finish(mut self, (code, is_step): (ExitCode, bool), screen: &Screen) {
+        if is_step {
+            (self.on_success, self.ping) = (None, None);
+        }
         let (name, hook) = match code {
             ExitCode::DONE => ("success", self.on_success),
             _ => ("failure", self.on_failure),

@@ -23,7 +23,7 @@ const IGNORED: [&str; 2] = ["OK (not found)", "OK (rate limited)"];
 /// No more bytes of an answer are needed.
 const LONGEST_ANSWER: usize = 64;
 
-/// A service that was told about the start of this run.
+/// A service that is told about this run.
 pub(super) struct Ping {
     url: Url,
     /// Resolved after the message about the start, which must arrive before that about the end.
@@ -31,9 +31,15 @@ pub(super) struct Ping {
 }
 
 impl Ping {
+    /// Sends nothing yet.
+    pub fn new(url: &SecretString) -> Result<Self> {
+        let (url, (_, started)) = (parse(url)?, oneshot::channel());
+        Ok(Ping { url, started })
+    }
+
     /// Tells the service in the background that the run has started.
-    pub fn start(url: &SecretString) -> Result<Self> {
-        let url = parse(url)?;
+    pub fn started(self) -> Self {
+        let url = self.url;
         let start = below(&url, "start");
         let (sent, started) = oneshot::channel();
         let tell = move || {
@@ -51,7 +57,7 @@ impl Ping {
         let _ = std::thread::Builder::new()
             .name("ping".to_owned())
             .spawn(tell);
-        Ok(Ping { url, started })
+        Ping { url, started }
     }
 
     /// Tells the service how the run ended. The error is a whole sentence.

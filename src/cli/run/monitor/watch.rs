@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::super::{Done, Run};
+use crate::cli::args::machines::WatchFlags;
 use crate::cli::args::tools::JobsWatchArgs;
 use crate::cli::exit::ExitCode;
-use crate::cli::listeners::{RunState, load_of, progress_of};
+use crate::cli::listeners::{RunState, load_of, progress_of, status};
 use crate::cli::render::clean;
 use crate::commands;
 use crate::count::{counted, grouped};
@@ -22,6 +23,10 @@ use crate::journal::{Holder, Listed, State, StateDir};
 
 /// The time between two looks at the job.
 const EVERY: Duration = Duration::from_millis(500);
+/// The same for a job at a checkpoint, where each look takes requests.
+const AT_CHECKPOINT: Duration = Duration::from_secs(2);
+/// How long a scheduler may take to start the next task of a partitioned job.
+const BETWEEN_TASKS: Duration = Duration::from_mins(1);
 /// The minimum time between two lines in a pipe.
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
@@ -49,8 +54,9 @@ pub(in crate::cli::run) async fn watch(
     args: &JobsWatchArgs,
     members: fn(&Listed) -> Value,
 ) -> Result<Done> {
-    let jobs = StateDir::look(&run.state_dir()?);
-    let id = match &args.id {
+    let (jobs, flags) = (run.jobs()?, run.line.added::<WatchFlags>()?);
+    refresh(&jobs, None)?;
+    let id = match args.id.as_ref().or(flags.run_id.as_ref()) {
         Some(id) => commands::find_job(&jobs, id)?,
         None => only_running(&jobs)?,
     };
@@ -70,10 +76,23 @@ pub(in crate::cli::run) async fn watch(
             holder = listed.holder.clone().or(holder);
             view.show(&listed.state?, jobs.progress(&id)?)?;
         }
-        tokio::time::sleep(EVERY).await;
+        let every = jobs.checkpoint().map_or(EVERY, |_| AT_CHECKPOINT);
+        tokio::time::sleep(every).await;
+        refresh(&jobs, Some(&id))?;
     };
     view.end(&ended, holder.as_ref(), members(&ended))?;
     Ok(Done::default())
+}
+
+/// Reads the shares of the jobs in a checkpoint again, or one job with its shares.
+fn refresh(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
+    let Some(checkpoint) = jobs.checkpoint() else {
+        return Ok(());
+    };
+    if let Some(log) = id.and_then(|id| checkpoint.log_of_job(id)) {
+        checkpoint.fetch(&log)?;
+    }
+    commands::add_up_shares(checkpoint, id, BETWEEN_TASKS)
 }
 
 fn deleted(id: &JobId) -> Error {
@@ -140,10 +159,11 @@ impl<'a> View<'a> {
         // Without a readable file, for example just after the start, there is only the state.
         let progress: Option<Progress> = serde_json::from_slice(&bytes).ok();
         let progress = progress.filter(|progress| progress.schema == 1);
-        if self.run.invocation.cli.output.json {
-            return self.print_json(bytes, progress.is_some());
-        }
+        let is_readable = progress.is_some();
         self.update(state, progress);
+        if self.run.invocation.cli.output.json {
+            return self.print_json(bytes, is_readable);
+        }
         let line = self.line();
         match &self.bar {
             Some(bar) => bar.set_message(line),
@@ -156,7 +176,7 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// Prints the progress as the job wrote it.
+    /// Prints the progress as the job wrote it. The sum of shares has no speed, which is measured here.
     fn print_json(&mut self, bytes: Vec<u8>, is_readable: bool) -> Result<()> {
         if !is_readable || bytes == self.last {
             return Ok(());
@@ -164,9 +184,12 @@ impl<'a> View<'a> {
         let members: Map<String, Value> = serde_json::from_slice(&bytes).unwrap_or_default();
         self.last = bytes;
         let is_common = |name: &str| ["schema", "type", "time"].contains(&name);
-        let members = members.into_iter().filter(|(name, _)| !is_common(name));
-        let members = Value::Object(members.collect());
-        self.run.screen.data_of("status", String::new, members)
+        let mut all = json!(status(&self.state, self.began.elapsed()));
+        all["job"] = json!(self.state.job.as_ref().map(JobId::as_str));
+        for (name, value) in members.into_iter().filter(|(name, _)| !is_common(name)) {
+            all[name] = value;
+        }
+        self.run.screen.data_of("status", String::new, all)
     }
 
     fn update(&mut self, state: &State, progress: Option<Progress>) {

@@ -222,12 +222,16 @@ impl LeaseRequest<'_> {
     fn say_kept(&self, archive: &Path, note: &Note) {
         let jobs = note.folder.as_deref().and_then(Path::parent);
         let state = jobs.and_then(Path::parent).unwrap_or(Path::new(""));
+        let (flag, place) = match &note.checkpoint {
+            Some(place) => ("--checkpoint", place.to_string_lossy()),
+            None => ("--state-dir", state.to_string_lossy()),
+        };
         self.session.warn(&format!(
-            "the unfinished archive `{}` of job {} is kept; to continue that job, run `elysiactl jobs resume {} --state-dir {}`",
+            "the unfinished archive `{}` of job {} is kept; to continue that job, run `elysiactl jobs resume {} {flag} {}`",
             archive.display(),
             note.job,
             note.job,
-            state.display(),
+            shlex::try_quote(&place).unwrap_or_default(),
         ));
     }
 

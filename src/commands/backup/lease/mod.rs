@@ -70,7 +70,10 @@ impl Lease {
     ) -> Result<Lease> {
         let folder = std::path::absolute(session.state.folder(job))
             .doing(|| "cannot find the state directory".to_owned())?;
+        // The folder of a job with a checkpoint lasts only as long as its process.
+        let folder = session.state.checkpoint().is_none().then_some(folder);
         let mut own = Note::of_this_process(collection, (job, folder), archive.cloned());
+        own.checkpoint = session.state.checkpoint().map(|it| it.place().to_owned());
         own.is_append_only = storage.is_append_only();
         let stored = Arc::new(StoredNote {
             storage: storage.clone(),

@@ -1,6 +1,6 @@
 //! The content of a lease file, and what it says about the run that wrote it.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::short_name;
 use crate::error::Result;
 use crate::job::JobId;
-use crate::journal::Holder;
+use crate::journal::{Holder, Process};
 use crate::model::CollectionName;
 use crate::storage::Storage;
 use crate::storage::small_file::{read_bytes, rfc3339};
@@ -33,6 +33,9 @@ pub(super) struct Note {
     /// Where the job can be resumed, as its own host names it.
     #[serde(default)]
     pub folder: Option<PathBuf>,
+    /// The value of `--checkpoint`, with which it can be resumed on any host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<PathBuf>,
     /// The process namespace in which `pid` is valid.
     among: Option<String>,
     /// RFC 3339, by the clock of the run that wrote it.
@@ -51,7 +54,7 @@ pub(super) struct Note {
 impl Note {
     pub fn of_this_process(
         collection: &CollectionName,
-        (job, folder): (&JobId, PathBuf),
+        (job, folder): (&JobId, Option<PathBuf>),
         archive: Option<String>,
     ) -> Note {
         let holder = Holder::this();
@@ -62,8 +65,9 @@ impl Note {
             archive,
             host: holder.host,
             pid: holder.pid,
-            folder: Some(folder),
-            among: process_space(),
+            folder,
+            checkpoint: None,
+            among: Process::this().among,
             heartbeat: now(),
             is_at_work: true,
             is_claiming: true,
@@ -78,33 +82,29 @@ impl Note {
         (note.version == 1 && note.archive.iter().all(is_plain)).then_some(note)
     }
 
-    /// Its run is over, and its job lies in another state directory of this host, from which it can be resumed.
+    /// Its run is over, and its job lies at a checkpoint or in another state directory of this host.
     pub fn can_be_resumed(&self, now: Timestamp) -> bool {
         let is_there = |folder: &PathBuf| folder.join("state.json").exists();
-        now.duration_since(self.heartbeat) <= PAUSE && self.folder.as_ref().is_some_and(is_there)
+        let is_kept = self.checkpoint.is_some() || self.folder.as_ref().is_some_and(is_there);
+        is_kept && now.duration_since(self.heartbeat) <= PAUSE
     }
 
     /// True if the run no longer needs its archive: it was abandoned, or its process has ended.
     pub fn is_dead(&self, now: Timestamp) -> bool {
-        now.duration_since(self.heartbeat) > PAUSE || self.is_of_a_dead_process()
+        now.duration_since(self.heartbeat) > PAUSE || self.is_at_work && self.process().has_ended()
     }
 
-    /// Only for processes in our own namespace. Our own process id belonged to an earlier process, since the job is not
-    /// ours.
-    fn is_of_a_dead_process(&self) -> bool {
-        self.is_at_work
-            && self.is_among_ours()
-            && (self.pid == std::process::id() || !is_there(self.pid))
+    fn process(&self) -> Process {
+        Process {
+            pid: self.pid,
+            among: self.among.clone(),
+        }
     }
 
     /// True if its process exists and has renewed the lease within `silence`, because process ids are reused.
     pub fn is_alive(&self, now: Timestamp, silence: SignedDuration) -> bool {
         let is_fresh = now.duration_since(self.heartbeat).abs() <= silence;
-        self.is_at_work && is_fresh && self.is_among_ours() && is_there(self.pid)
-    }
-
-    fn is_among_ours(&self) -> bool {
-        self.among.is_some() && self.among == process_space()
+        self.is_at_work && is_fresh && self.process().is_seen()
     }
 
     pub fn who(&self) -> String {
@@ -121,18 +121,6 @@ pub(super) fn name(collection: &str, job: &str) -> String {
 /// The bytes of a small file; `None` if it is gone by now.
 pub(super) fn read(storage: &dyn Storage, key: &str) -> Result<Option<Vec<u8>>> {
     read_bytes(storage, key, LONGEST)
-}
-
-/// Containers may share a host name but not processes, so this identifies the boot and the process namespace.
-fn process_space() -> Option<String> {
-    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    let space = std::fs::read_link("/proc/self/ns/pid").ok()?;
-    Some(format!("{} {}", boot.trim(), space.display()))
-}
-
-fn is_there(pid: u32) -> bool {
-    let all = Path::new("/proc");
-    !all.join("self").exists() || all.join(pid.to_string()).exists()
 }
 
 /// Whole seconds, because people read it.
@@ -156,6 +144,7 @@ pub(super) mod tests {
             host: Some("host".into()),
             pid,
             folder: None,
+            checkpoint: None,
             among: among.map(str::to_owned),
             heartbeat: Timestamp::UNIX_EPOCH,
             is_at_work: true,
@@ -182,7 +171,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_run_on_this_host_is_recognised_by_its_process() {
-        let here = process_space();
+        let here = Process::this().among;
         let here = here.as_deref();
         let now = later(SignedDuration::ZERO);
         // No process has the largest number, and process 1 always exists.

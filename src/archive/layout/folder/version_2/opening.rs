@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::SCHEMA;
 use crate::archive::assurance::Assurance;
-use crate::archive::encryption::ENDING;
+use crate::archive::encryption::{ENDING, keyring};
 use crate::archive::features::Features;
 use crate::archive::header::{Header, Options};
 use crate::archive::tenants::tenants_hash;
@@ -52,6 +52,15 @@ impl Opening {
             features,
             files,
             read_after: 0,
+        })
+    }
+
+    /// True if the user has passed a passphrase for new archives, and this one was begun with another.
+    pub fn has_other_passphrase(&self) -> bool {
+        self.features.encryption.as_ref().is_some_and(|it| {
+            it.recipients.is_passphrase()
+                && keyring::passphrase().is_ok()
+                && keyring::unlock(it, || Ok(self.files.clone())).is_err()
         })
     }
 

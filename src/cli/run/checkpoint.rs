@@ -1,0 +1,127 @@
+//! `--checkpoint` and `--partition`: opens the checkpoint of a command line, and fetches the jobs that the command needs.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::cli::args::added_commands::AddedCommand;
+use crate::cli::args::backups::destination;
+use crate::cli::args::machines::{CheckpointFlags, PartitionFlags};
+use crate::cli::args::tools::JobsCommand;
+use crate::cli::args::{Command, CommandLine, Environment};
+use crate::cli::run::{Run, connect};
+use crate::commands::request::{Partition, Task};
+use crate::commands::{self, Entry};
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Reporter as _};
+use crate::journal::{Checkpoint, StateDir};
+
+/// Where the jobs of a command are: in the state directory, or at a checkpoint.
+#[derive(Clone, Default)]
+pub(super) struct JobPlace(pub Option<Arc<Checkpoint>>);
+
+impl JobPlace {
+    /// Sends no request.
+    pub fn open(line: &CommandLine, environment: &Environment) -> Result<Self> {
+        let flags: Option<CheckpointFlags> =
+            line.given("checkpoint").map(|_| line.added()).transpose()?;
+        let Some(typed) = flags.and_then(|flags| flags.checkpoint) else {
+            return Ok(JobPlace(None));
+        };
+        let place = commands::absolute(&destination(&typed)?)?;
+        let home = connect::state_dir(&line.invocation, environment)?;
+        let scratch = match line.invocation.is_dry_run() {
+            true => std::env::temp_dir(),
+            false => home.join("scratch"),
+        };
+        let opened = Checkpoint::open(place.as_ref(), &home, &scratch);
+        opened.map(|checkpoint| JobPlace(Some(checkpoint)))
+    }
+
+    /// The state directory that has the folders of the jobs.
+    pub fn path(&self, line: &CommandLine, environment: &Environment) -> Result<PathBuf> {
+        match &self.0 {
+            Some(checkpoint) => Ok(checkpoint.path().to_owned()),
+            None => connect::state_dir(&line.invocation, environment),
+        }
+    }
+
+    /// Fetches the jobs that the command may need. Returns why some cannot be read, unless it names one that is among these.
+    pub fn fetch(&self, line: &CommandLine) -> Result<Vec<Error>> {
+        let Some(checkpoint) = &self.0 else {
+            return Ok(Vec::new());
+        };
+        let id = match &line.invocation.cli.command {
+            Command::Jobs(JobsCommand::Show(args)) => Some(&args.id),
+            Command::Jobs(JobsCommand::Watch(args)) => args.id.as_ref(),
+            Command::Jobs(JobsCommand::Resume(args)) => Some(&args.id),
+            Command::Jobs(JobsCommand::Cancel(args)) => Some(&args.id),
+            Command::Jobs(_) => None,
+            // A task knows its logs.
+            _ if line.given("partition").is_some() => return Ok(Vec::new()),
+            _ => return commands::fetch(checkpoint, &checkpoint.plain_logs()?),
+        };
+        if let Some(AddedCommand::Finish(args)) = &line.added_command {
+            checkpoint.fetch(&commands::log_of_whole(&args.run_id))?;
+            return Ok(Vec::new());
+        }
+        let logs = [
+            checkpoint.plain_logs()?,
+            commands::logs_of_wholes(checkpoint)?,
+        ];
+        let mut unreadable = commands::fetch(checkpoint, &logs.concat())?;
+        let is_missing = |id: &String| Entry::find(&StateDir::look(checkpoint.path()), id).is_err();
+        match unreadable.pop_if(|_| id.is_some_and(is_missing)) {
+            Some(error) => Err(error),
+            None => Ok(unreadable),
+        }
+    }
+}
+
+impl Run {
+    /// The jobs, for reading.
+    pub(super) fn jobs(&self) -> Result<StateDir> {
+        Ok(StateDir::look(&self.state_dir()?).with_checkpoint(self.place.0.clone()))
+    }
+
+    /// The jobs, each partitioned one with what its shares have done.
+    pub(super) fn jobs_with_shares(&self) -> Result<StateDir> {
+        if let Some(checkpoint) = &self.place.0 {
+            commands::add_up_shares(checkpoint, None, Duration::ZERO)?;
+        }
+        self.jobs()
+    }
+
+    pub(super) fn fetch_jobs(&self) -> Result<()> {
+        for error in self.place.fetch(&self.line)? {
+            self.screen.event(&Event::Warning(&error.to_string()));
+        }
+        Ok(())
+    }
+
+    /// What `--partition` and `--run-id` say.
+    pub(super) fn partition(&self) -> Result<Option<Partition>> {
+        if self.line.given("partition").is_none() {
+            return Ok(None);
+        }
+        let flags: PartitionFlags = self.line.added()?;
+        let both = flags.partition.zip(flags.run_id);
+        Ok(both.map(|((index, count), run_id)| Partition {
+            run_id,
+            count,
+            task: Task::Share(index),
+        }))
+    }
+
+    /// Refuses an archive that only this process has.
+    pub(super) fn refuse_pipe_with_checkpoint(&self) -> Result<()> {
+        if self.place.0.is_none() {
+            return Ok(());
+        }
+        let message =
+            "--checkpoint excludes a pipe, because no other process could continue with it";
+        Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was changed")
+            .with_hint("name a folder or a bucket for the archive, or leave --checkpoint out"))
+    }
+}

@@ -1,0 +1,54 @@
+//! The lanes of a partitioned backup: ranges of keys with about the same number of objects to read.
+//!
+//! An inactive tenant is never cut, because one share would deactivate it while another reads it.
+
+use crate::archive::List;
+use crate::commands::backup::job::Backup;
+use crate::commands::backup::lineage::workspace;
+use crate::commands::session::shares::lanes_to_plan;
+use crate::error::Result;
+use crate::event::Event;
+use crate::job::{Bounds, Member};
+use crate::model::ObjectId;
+use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
+
+impl Backup<'_> {
+    /// `None` unless this run plans a partitioned job.
+    pub(super) async fn lanes_of_shares(&self) -> Result<Option<Vec<(Member, Bounds)>>> {
+        let wanted = self.differences()?.map(|survey| survey.wanted);
+        let objects = wanted.unwrap_or(self.seen.count);
+        let Some(numbers) = lanes_to_plan(&self.state, &self.session.tuning, objects)? else {
+            return Ok(None);
+        };
+        let doing = "divide the collection into shares";
+        self.session.reporter.event(&Event::Stage { doing });
+        let ranges = match wanted {
+            _ if self.request.schema_only => vec![Bounds::ALL_KEYS],
+            Some(wanted) => self.ranges_of_list(wanted, numbers.0)?,
+            None => {
+                let (client, name) = (self.client.clone(), self.request.collection.clone());
+                let plan = ReadPlan::choose(&client, &self.definition_at_start()?, Wanted::Keys)?;
+                let source = CollectionSource::new(client, name, self.seen.chosen.clone(), plan);
+                let source = source.counted(self.seen.counts.iter().cloned());
+                let policy = self.session.context().policy;
+                let ranges = source.even_ranges(&policy, numbers);
+                self.session.stop.cuts_short(ranges).await?
+            }
+        };
+        Ok(Some(ranges.into_iter().map(|range| (0, range)).collect()))
+    }
+
+    /// The ranges for the `count` objects that a differential reads.
+    fn ranges_of_list(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
+        let lane_of = |at: u64| u128::from(at) * u128::from(lanes) / u128::from(count.max(1));
+        let mut cuts = Vec::new();
+        for (at, entry) in (0..).zip(workspace(&self.folder).list(List::Wanted)?.after(None)) {
+            let mut key = entry?.key;
+            if self.seen.to_activate.contains(&key.tenant) {
+                key.id = ObjectId::MAX;
+            }
+            cuts.extend((at + 1 < count && lane_of(at + 1) > lane_of(at)).then_some(key));
+        }
+        Ok(Bounds::between(cuts))
+    }
+}

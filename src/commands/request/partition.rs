@@ -1,0 +1,102 @@
+//! `--partition`: one job that several processes share.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Request, Work};
+use crate::archive::Format;
+use crate::error::{Error, Kind, Result};
+
+/// A job in shares, and what this process does of it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Partition {
+    /// The name of the job in the checkpoint.
+    pub run_id: String,
+    /// The number of shares.
+    pub count: u32,
+    #[serde(skip)]
+    pub task: Task,
+}
+
+/// Whichever task finds all shares done finishes the job, too.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Task {
+    /// The share with this number.
+    Share(u32),
+    /// Every share that is missing and that nobody works on.
+    #[default]
+    Rest,
+    /// No share.
+    Finish,
+}
+
+impl Request {
+    /// Refuses what needs the disk of one machine, or one process.
+    pub(in crate::commands) fn check_for_checkpoint(&self) -> Result<()> {
+        let refused = |message: &str, hint: &str| {
+            Err(Error::new(Kind::Usage, message)
+                .with_kept("nothing was changed")
+                .with_hint(hint))
+        };
+        match &self.work {
+            Work::Backup(all) if all.iter().any(|it| it.format == Format::Json) => refused(
+                "--checkpoint excludes format json, because one growing file needs the disk of its machine",
+                "leave --format out, or pass --format jsonl or --format parquet",
+            ),
+            Work::Copy(all) if all.iter().any(|it| it.sync.is_some()) => refused(
+                "--checkpoint excludes --sync, because the record of a standby needs a lasting state folder",
+                "leave --checkpoint out, and keep the folder of --state-dir on a volume",
+            ),
+            _ if self.partition.is_none() => Ok(()),
+            Work::Backup(all) if all.iter().any(|it| it.block_writes.is_some()) => refused(
+                "--partition excludes --block-writes: writes would stay blocked while tasks wait for their turn",
+                "leave --block-writes out, or back the collection up in one process",
+            ),
+            _ if self.access.is_some() => refused(
+                "--partition excludes --with-access",
+                "leave --with-access out, and move roles and users with a command of their own",
+            ),
+            _ if self.is_run() => refused(
+                "--partition shares the backup of one collection",
+                "name one collection, without a pattern; give each further one a --run-id of its own",
+            ),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Work {
+    /// The options in which another request differs from this one: name, value here, value there.
+    pub(in crate::commands) fn differences(
+        &self,
+        other: &Work,
+    ) -> Result<Vec<(String, String, String)>> {
+        let (ours, theirs) = (self.options_by_name()?, other.options_by_name()?);
+        if self.kind() != other.kind() {
+            let (ours, theirs) = (self.kind().to_string(), other.kind().to_string());
+            return Ok(vec![("job".to_owned(), ours, theirs)]);
+        }
+        let differing = ours.into_iter().filter_map(|(name, ours)| {
+            let theirs = theirs.get(&name).cloned().unwrap_or_default();
+            (ours != theirs).then_some((name, ours, theirs))
+        });
+        Ok(differing.collect())
+    }
+
+    /// Each option with its values for all collections.
+    fn options_by_name(&self) -> Result<std::collections::BTreeMap<String, String>> {
+        let mut work = self.clone();
+        work.make_paths_absolute()?;
+        let ids = work.subsets().iter().find_map(|it| it.ids.clone());
+        let ids = ids.map(|ids| blake3::hash(&ids.to_bytes()).to_hex()[..16].to_owned());
+        let mut all = std::collections::BTreeMap::from([("ids".into(), ids.unwrap_or_default())]);
+        let by_verb = serde_json::to_value(&work).map_err(super::unrecorded)?;
+        let members = by_verb.as_object().into_iter().flat_map(|it| it.values());
+        let members = members.filter_map(|it| it.as_array()).flatten();
+        for (name, value) in members.filter_map(|it| it.as_object()).flatten() {
+            let values: &mut String = all.entry(name.replace('_', " ")).or_default();
+            values.push_str(if values.is_empty() { "" } else { ", " });
+            values.push_str(&value.as_str().map_or(value.to_string(), str::to_owned));
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,365 @@
+//! One task of a partitioned job: it plans the job unless another task has, does its share, and finishes the job if no
+//! share is missing. Each of the three steps drives the job as any run does, in another log of the checkpoint.
+//!
+//! A task waits only for a process that is seen to make the plan or to finish the job, never for one that may not have
+//! been started.
+
+use std::time::Duration;
+
+use super::{Caller, NamedBy, Outcomes};
+use crate::commands::backup;
+use crate::commands::checkpoint::{guarded, outwait, take_over};
+use crate::commands::driver::Driver;
+use crate::commands::identity::check_address;
+use crate::commands::partitioned::{Shares, log_of_whole};
+use crate::commands::request::{Partition, Request, Task, Work};
+use crate::commands::session::notes::ARCHIVE;
+use crate::commands::session::shares::{PLANNED, SHARE_DONE, SHARES};
+use crate::commands::session::{Outcome, Session, Unfinished, earlier_outcome};
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::journal::checkpoint::{Hold, Seed};
+use crate::journal::{Checkpoint, Flag, State};
+use crate::weaviate::Role;
+
+/// The longest time between two looks at a job that another process works on.
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+
+const SHARES_EXPLAINED: usize = 10;
+
+/// What this process does of a partitioned job.
+pub(super) struct TaskOfJob<'a> {
+    caller: &'a Caller,
+    driver: Driver<'a>,
+    named: NamedBy<'a>,
+    partition: &'a Partition,
+    checkpoint: &'a Checkpoint,
+}
+
+/// The whole job, once no other process is in the way.
+enum Whole {
+    /// It has come as far as was asked.
+    Ready(Box<State>),
+    /// This process must bring it there.
+    Held(Hold),
+}
+
+impl<'a> TaskOfJob<'a> {
+    pub fn new(
+        caller: &'a Caller,
+        driver: &Driver<'a>,
+        named: NamedBy<'a>,
+        partition: &'a Partition,
+    ) -> Result<Self> {
+        let usage =
+            |message: &str| Error::new(Kind::Usage, message).with_kept("nothing was changed");
+        if driver.unfinished == Unfinished::Restart {
+            return Err(
+                usage("a partitioned job cannot start over").with_hint(format!(
+                    "run `elysiactl jobs cancel {}`, then start its tasks again",
+                    partition.run_id
+                )),
+            );
+        }
+        let checkpoint = driver.session.state.checkpoint();
+        Ok(TaskOfJob {
+            checkpoint: checkpoint.ok_or_else(|| usage("--partition needs --checkpoint"))?,
+            driver: Driver {
+                unfinished: Unfinished::Resume,
+                ..driver.clone()
+            },
+            caller,
+            named,
+            partition,
+        })
+    }
+
+    fn session(&self) -> &'a Session {
+        self.driver.session
+    }
+
+    fn note(&self, text: &str) {
+        self.session().reporter.event(&Event::Note(text));
+    }
+
+    pub async fn run(&self, outcomes: &mut Outcomes) -> Result<()> {
+        let (session, task) = (self.session(), self.partition.task);
+        outcomes.is_step = true;
+        guarded(session, &self.caller.servers.main)?;
+        let whole = self.planned().await?;
+        if whole.is_done {
+            return match task {
+                Task::Share(_) => Err(self.is_finished(&whole)),
+                Task::Rest | Task::Finish => self.repeat_result(&whole, outcomes),
+            };
+        }
+        let shares = Shares::of(self.checkpoint, &whole)?.ok_or_else(|| self.vanished())?;
+        let (seed, mut missing) = (shares.seed(), shares.missing()?);
+        let mut own = missing.clone();
+        own.retain(|index| task == Task::Share(*index) || task == Task::Rest);
+        for index in &own {
+            let is_running = || Ok::<_, Error>(shares.record(*index)?.and_then(|it| it.holder()));
+            if task != Task::Rest || is_running()?.is_none() {
+                self.do_share(&shares, *index, &seed).await?;
+            }
+        }
+        if !own.is_empty() {
+            missing = shares.missing()?;
+        }
+        outcomes.shares = Some((shares.count, missing.clone()));
+        match task {
+            _ if missing.is_empty() => self.finish(&shares, outcomes).await,
+            Task::Share(index) => {
+                self.note(&format!(
+                    "share {index} is committed; job {} is not finished: {}",
+                    whole.job,
+                    lacking(&missing, shares.count)
+                ));
+                Ok(())
+            }
+            Task::Rest | Task::Finish => {
+                outcomes.is_step = false;
+                self.say_why(&shares, &missing)?;
+                let message = format!("job {} is not finished: ", whole.job);
+                Err(
+                    Error::new(Kind::Exhausted, message + &lacking(&missing, shares.count))
+                        .with_kept("the committed shares")
+                        .with_hint(format!(
+                            "unless they are running, run the tasks of these shares again, or do them here with `elysiactl jobs resume {}`",
+                            whole.job
+                        )),
+                )
+            }
+        }
+    }
+
+    /// Says what the first missing shares are doing, or why they have stopped.
+    fn say_why(&self, shares: &Shares<'_>, missing: &[u32]) -> Result<()> {
+        for index in missing.iter().take(SHARES_EXPLAINED) {
+            let Some(share) = shares.record(*index)? else {
+                continue;
+            };
+            self.note(&match (share.holder(), &share.state.stopped) {
+                (Some(holder), _) => format!("share {index} is running: {holder}"),
+                (None, Some(it)) => format!(
+                    "share {index} has stopped with exit code {}: {}",
+                    it.exit_code, it.message
+                ),
+                (None, None) => format!("share {index} has begun, and its task has ended"),
+            });
+        }
+        Ok(())
+    }
+
+    /// The job in the log that is in focus.
+    fn job(&self) -> Result<Option<State>> {
+        let listed = self.session().state.jobs()?.pop();
+        listed.map(|it| it.state).transpose()
+    }
+
+    /// Waits until the whole job `is_ready`, or until this process holds it. `doing` is what is left to do.
+    async fn await_whole(&self, is_ready: fn(&State) -> bool, doing: &str) -> Result<Whole> {
+        let (session, log) = (self.session(), log_of_whole(&self.partition.run_id));
+        let (mut pause, mut has_said) = (Duration::from_millis(100), false);
+        loop {
+            self.checkpoint.focus(&log)?;
+            match self.job()? {
+                Some(job) if is_ready(&job) => return Ok(Whole::Ready(job.into())),
+                Some(job) => self.check_settings(&job)?,
+                None => {}
+            }
+            match self.checkpoint.hold_if_free(&log)? {
+                Ok(hold) => return outwait(session, &hold).await.map(|()| Whole::Held(hold)),
+                Err(Some(holder)) if !std::mem::replace(&mut has_said, true) => {
+                    self.note(&format!("waiting for {holder}, which {doing}"));
+                }
+                Err(_) => {}
+            }
+            let wait = async {
+                tokio::time::sleep(pause).await;
+                Ok(())
+            };
+            session.stop.cuts_short(wait).await?;
+            pause = LONGEST_PAUSE.min(pause * 2);
+        }
+    }
+
+    /// The whole job with its plan, which this task makes if no other one has.
+    async fn planned(&self) -> Result<State> {
+        let is_planned = |job: &State| PLANNED.is_in(job);
+        match self.await_whole(is_planned, "makes the plan").await? {
+            Whole::Ready(job) if job.is_done => Ok(*job),
+            Whole::Ready(job) => self.check_settings(&job).map(|()| *job),
+            Whole::Held(_hold) => self.drive_until(&self.driver, &PLANNED).await,
+        }
+    }
+
+    /// Refuses a task that was started for another job than the one that has its run id.
+    fn check_settings(&self, job: &State) -> Result<()> {
+        let (session, id) = (self.session(), &job.job);
+        check_address(
+            session,
+            job,
+            &*self.caller.servers.main.client(Role::Source)?,
+        )?;
+        if self.driver.is_by_id {
+            return Ok(());
+        }
+        let read = |name: &str| session.state.read_about(id, name);
+        let recorded = Request::load(&session.state.folder(id), read)?;
+        let recorded = recorded.ok_or_else(|| self.vanished())?;
+        let mut differences = recorded.work.differences(&self.driver.request.work)?;
+        let (then, now) = (SHARES.of(job)?.unwrap_or(0), self.partition.count);
+        if then != now {
+            differences.push(("partitions".to_owned(), then.to_string(), now.to_string()));
+        }
+        if differences.is_empty() {
+            return Ok(());
+        }
+        session.reporter.event(&Event::Differences(&differences));
+        let names: Vec<String> = differences.iter().map(|it| format!("`{}`", it.0)).collect();
+        let message = format!(
+            "job {id} has the run id `{}` and different settings: {}",
+            self.partition.run_id,
+            names.join(", ")
+        );
+        Err(Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed")
+            .with_hint(format!(
+                "give all tasks the settings of the first one, or do the missing shares with `elysiactl jobs resume {id}`; another job needs another --run-id"
+            )))
+    }
+
+    /// Drives the job in focus through a part of its work, at whose end it has this flag and nothing to undo.
+    async fn drive_until(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
+        let mut own = Outcomes::default();
+        let driven = self.caller.run_jobs(driver, self.named, &mut own).await;
+        let error = driven.err().or(own.error.map(|(_, error)| error));
+        match self.job()? {
+            Some(job) if flag.is_in(&job) && self.checkpoint.check_not_fenced().is_ok() => Ok(job),
+            _ => Err(error.unwrap_or_else(|| self.vanished())),
+        }
+    }
+
+    async fn do_share(&self, shares: &Shares<'_>, index: u32, seed: &Seed) -> Result<()> {
+        let (session, log) = (self.session(), shares.log(index));
+        self.checkpoint.focus(&log)?;
+        let hold = take_over(session, self.checkpoint, &log).await?;
+        if self.job()?.is_none() {
+            shares.begin(index, seed)?;
+        }
+        self.note(&format!("this is share {index} of {}", shares.count));
+        // The rate is that of the whole job; the memory is that of this machine.
+        let mut own = session.clone();
+        own.tuning = session.tuning.shared_by(shares.count as usize);
+        own.tuning.max_memory = session.tuning.max_memory;
+        let driver = Driver {
+            session: &own,
+            ..self.driver.clone()
+        };
+        let job = self.drive_until(&driver, &SHARE_DONE).await?.job;
+        if let Some(owed) = session.state.obligations_of(&job)?.first() {
+            let message = format!("share {index} has not undone a temporary change: {owed}");
+            return Err(Error::new(Kind::Exhausted, message).with_hint("run this task again"));
+        }
+        // The flag is only known to be in the log once a record has followed it.
+        self.checkpoint.push_held()?;
+        drop(hold);
+        shares.mark_done(index)
+    }
+
+    async fn finish(&self, shares: &Shares<'_>, outcomes: &mut Outcomes) -> Result<()> {
+        let is_done = |job: &State| job.is_done;
+        let _hold = match self.await_whole(is_done, "finishes the job").await? {
+            Whole::Ready(job) => return self.repeat_result(&job, outcomes),
+            Whole::Held(hold) => hold,
+        };
+        outcomes.is_step = false;
+        self.job()?.ok_or_else(|| self.vanished())?;
+        self.note("all shares are committed; this process finishes the job");
+        shares.join(self.session())?;
+        let finished = self
+            .caller
+            .run_jobs(&self.driver, self.named, outcomes)
+            .await;
+        if self.job()?.is_some_and(|job| job.is_done) {
+            shares.delete_blobs();
+        }
+        finished
+    }
+
+    /// The result of a job that another process has finished.
+    fn repeat_result(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
+        let (session, mut archive) = (self.session(), None);
+        if let Work::Backup(all) = &self.driver.request.work {
+            let log = log_of_whole(&self.partition.run_id);
+            if let Some((options, name)) = all.first().zip(ARCHIVE.of(job)?) {
+                let storage = options.storage(session)?;
+                // The process that has finished the job may still be writing its report.
+                if self.checkpoint.active_holder(&log).is_none() {
+                    backup::complete_if_killed(session, &storage, job);
+                }
+                let path = storage.path(&name);
+                match storage.exists(&name)? {
+                    true => archive = Some(path),
+                    false => session.warn(&format!("`{}` is gone", path.display())),
+                }
+            }
+        }
+        self.note(&format!("job {} is finished already", job.job));
+        let outcome = Outcome {
+            archive,
+            ..earlier_outcome(session, job)?
+        };
+        outcomes.add(&*session.reporter, job.collection(), Ok(outcome));
+        Ok(())
+    }
+
+    fn is_finished(&self, job: &State) -> Error {
+        let id = &self.partition.run_id;
+        let message = format!("job {} has the run id `{id}` and is finished", job.job);
+        Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed")
+            .with_hint(format!(
+                "pass another --run-id for a new job; `elysiactl jobs finish --run-id {id}` repeats the result of this one"
+            ))
+    }
+
+    fn vanished(&self) -> Error {
+        let id = &self.partition.run_id;
+        Error::new(
+            Kind::NotFound,
+            format!("the job with the run id `{id}` was cancelled"),
+        )
+    }
+}
+
+/// The error with the remedy of a partitioned job in the place of --restart.
+pub(super) fn without_restart(error: Error, Partition { run_id, .. }: &Partition) -> Error {
+    let cancel = format!("`elysiactl jobs cancel {run_id}`");
+    error.map_texts(|text| {
+        text.replace(
+            "pass --restart",
+            &format!("run {cancel} and the tasks again"),
+        )
+        .replace("with --restart", &format!("with {cancel} and new tasks"))
+    })
+}
+
+/// Such as "2 of 8 shares are missing: 3, 5".
+fn lacking(missing: &[u32], count: u32) -> String {
+    let runs = missing
+        .chunk_by(|one, two| one + 1 == *two)
+        .map(|run| match run {
+            [first, _, .., last] if run.len() > 8 => format!("{first}-{last}"),
+            _ => Vec::from_iter(run.iter().map(u32::to_string)).join(", "),
+        });
+    let verb = if missing.len() == 1 { "is" } else { "are" };
+    let (all, numbers) = (counted(count.into(), "share"), Vec::from_iter(runs));
+    format!(
+        "{} of {all} {verb} missing: {}",
+        missing.len(),
+        numbers.join(", ")
+    )
+}

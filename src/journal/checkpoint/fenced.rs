@@ -1,0 +1,177 @@
+//! The destination of a backup that another process may take over at any time.
+//!
+//! Every change checks the lease first, but a process may be frozen between the check and the request. So the name of a
+//! part follows from its bytes, a late part is taken back, and the files that describe an archive are replaced only if they
+//! are still what they were before the check.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use super::Checkpoint;
+use crate::error::{Error, Kind, Result};
+use crate::storage::small_file::read_bytes;
+use crate::storage::{AppendFile, Handle, MANIFEST, Storage, Swapped, Written};
+
+const METADATA: &str = "metadata.json";
+
+/// No manifest is longer.
+const LONGEST: u64 = 1 << 30;
+
+pub(super) struct Fenced {
+    pub inner: Arc<dyn Storage>,
+    pub checkpoint: Arc<Checkpoint>,
+}
+
+impl Fenced {
+    /// A checkpoint that does not answer stops the job at its next step.
+    fn check(&self, always: bool) -> Result<()> {
+        match self.checkpoint.check_leases(always) {
+            Err(error) if error.kind() == Kind::Locked => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// The storage, for a change.
+    fn changing(&self) -> Result<&dyn Storage> {
+        self.check(true).map(|()| &*self.inner)
+    }
+
+    /// Removes a part that was written too late, unless the successor has the same one or will remove it.
+    fn take_back(&self, key: &str) -> Result<()> {
+        let (Some((archive, _)), Some((_, name))) = (key.split_once('/'), key.rsplit_once('/'))
+        else {
+            return Ok(());
+        };
+        let is_kept = match read_bytes(&*self.inner, &format!("{archive}/{MANIFEST}"), LONGEST)? {
+            Some(manifest) => memchr::memmem::find(&manifest, name.as_bytes()).is_some(),
+            None => self.inner.exists(&format!("{archive}/{METADATA}"))?,
+        };
+        match is_kept || self.inner.is_append_only() {
+            true => Ok(()),
+            false => self.inner.remove(key),
+        }
+    }
+}
+
+impl Storage for Fenced {
+    fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
+        if !matches!(key.rsplit_once('/'), Some((_, MANIFEST | METADATA))) {
+            return self.changing()?.put(key, bytes);
+        }
+        let before = read_bytes(&*self.inner, key, LONGEST)?;
+        // A successor that finds the file needs the local files that were made for it.
+        self.checkpoint.push_held()?;
+        if self.inner.is_append_only() {
+            return self.inner.put(key, bytes);
+        }
+        match self.inner.swap(key, before.as_deref(), bytes)? {
+            Swapped::Yes => Ok(()),
+            Swapped::Unsupported => self.inner.put(key, bytes),
+            Swapped::No(_) => {
+                self.check(true)?;
+                let path = self.path(key);
+                let message = format!("another process has just written `{}`", path.display());
+                Err(Error::transient(message))
+            }
+        }
+    }
+
+    fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
+        self.check(false)?;
+        let written = self.inner.write(key, bytes);
+        self.check(true)
+            .or_else(|fenced| self.take_back(key).and(Err(fenced)))?;
+        written
+    }
+
+    fn has_late_writers(&self) -> bool {
+        true
+    }
+
+    fn make_folder(&self, key: &str) -> Result<()> {
+        self.check(false)?;
+        self.inner.make_folder(key)
+    }
+
+    fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
+        self.changing()?.create(key, bytes)
+    }
+
+    fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
+        self.changing()?.swap(key, from, to)
+    }
+
+    fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
+        self.changing()?.append_file(key)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> Result<()> {
+        self.changing()?.rename(from, to)
+    }
+
+    fn replace(&self, from: &str, to: &str) -> Result<()> {
+        self.changing()?.replace(from, to)
+    }
+
+    fn remove(&self, key: &str) -> Result<()> {
+        self.changing()?.remove(key)
+    }
+
+    fn remove_empty(&self, folder: &str) -> Result<()> {
+        self.inner.remove_empty(folder)
+    }
+
+    fn is_append_only(&self) -> bool {
+        self.inner.is_append_only()
+    }
+
+    fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
+        self.inner.read(key)
+    }
+
+    fn read_whole(&self, key: &str, limit: u64) -> Result<Vec<u8>> {
+        self.inner.read_whole(key, limit)
+    }
+
+    fn exists(&self, key: &str) -> Result<bool> {
+        self.inner.exists(key)
+    }
+
+    fn is_folder(&self, key: &str) -> Result<bool> {
+        self.inner.is_folder(key)
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
+        self.inner.list(folder)
+    }
+
+    fn can_rename(&self) -> bool {
+        self.inner.can_rename()
+    }
+
+    fn locked_until(&self, key: &str) -> Result<Option<Timestamp>> {
+        self.inner.locked_until(key)
+    }
+
+    fn sync_folder(&self, key: &str) -> Result<()> {
+        self.inner.sync_folder(key)
+    }
+
+    fn check_writable(&self) -> Result<Option<String>> {
+        self.inner.check_writable()
+    }
+
+    fn check_permitted(&self) -> Result<()> {
+        self.inner.check_permitted()
+    }
+
+    fn free_bytes(&self) -> Result<u64> {
+        self.inner.free_bytes()
+    }
+
+    fn path(&self, key: &str) -> PathBuf {
+        self.inner.path(key)
+    }
+}

@@ -1,0 +1,263 @@
+//! The local copy of a folder in a log: reads what has changed in it, and makes it from a record.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs;
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use super::record::{Change, Folder, History, Segment, is_plain};
+use super::shelf::Shelf;
+use crate::disk;
+use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::job::{JobId, Step};
+use crate::journal::folder::{open_journal, read_state};
+use crate::journal::store::record::encode;
+use crate::journal::{Entry, Rejects, durable};
+
+/// The subfolders whose files a job needs again. The versions of a copy are left out: without them, contents are compared.
+const SUBFOLDERS: [&str; 2] = ["facts", "archive"];
+
+const REJECTS: &str = "rejects.jsonl";
+
+/// A longer file at the top is read again only if its stamp has changed.
+const ALWAYS_READ: u64 = 1 << 20;
+
+/// Changes of this length move from the record to a blob.
+const FULL_SEGMENT: usize = 64 << 10;
+
+/// The length of a file and the time of its last change.
+type Stamp = (u64, i64, i64);
+
+pub(super) struct LocalFolder {
+    path: PathBuf,
+    id: JobId,
+    /// The files as they are in the record.
+    stamps: HashMap<String, Stamp>,
+    has_history: bool,
+}
+
+impl LocalFolder {
+    /// For a folder that this process has made. `name` is its path below `root`.
+    pub fn new(root: &Path, name: &str) -> Result<Self> {
+        Ok(LocalFolder {
+            path: root.join(name),
+            id: JobId::parse(name.rsplit('/').next().unwrap_or(name))?,
+            stamps: HashMap::new(),
+            has_history: true,
+        })
+    }
+
+    /// How the names of the blobs begin that the history of this folder needs.
+    pub fn history_blobs(&self) -> String {
+        format!("{}-history-", self.id)
+    }
+
+    /// Replaces the folder by the files at the top of the recorded one.
+    pub fn unpack_files(&mut self, shelf: &Shelf, log: &str, folder: &Folder) -> Result<()> {
+        self.remove()?;
+        for (name, content) in &folder.files {
+            self.write(name, &shelf.bytes(log, content)?)?;
+        }
+        self.has_history = folder.history.is_none();
+        if self.has_history {
+            return Ok(());
+        }
+        // The new journal counts its own commits.
+        let mut state = read_state(&self.path, &self.id)?;
+        state.commit_number = 0;
+        self.write("state.json", &state.to_json()?)
+    }
+
+    /// Makes the journal, the rejects and the subfolders, unless they are there.
+    pub fn unpack_history(&mut self, shelf: &Shelf, log: &str, folder: &Folder) -> Result<()> {
+        let Some(history) = folder.history.as_ref().filter(|_| !self.has_history) else {
+            return Ok(());
+        };
+        let (mut entries, mut files) = (Vec::new(), BTreeMap::new());
+        let mut rejects = Rejects::open(&self.path.join(REJECTS))?;
+        rejects.truncate(0)?;
+        for change in changes(shelf, log, history, false)? {
+            match change {
+                Change::Step(step) => entries.push(Entry::from(step)),
+                Change::Rejects(lines) => drop(append_lines(&mut rejects, &lines)?),
+                Change::File(name, content) => drop(files.insert(name, content)),
+                Change::Branched => {}
+            }
+        }
+        files.retain(|name, _| !history.skipped.iter().any(|it| name.starts_with(it)));
+        for (name, content) in &files {
+            self.write(checked_path(name)?, &shelf.bytes(log, content)?)?;
+        }
+        let mut intended = history.intended.clone();
+        for entry in entries.iter_mut().rev() {
+            if let Step::Intended(lane, _) = &entry.step {
+                entry.keys = intended.remove(lane).unwrap_or_default();
+            }
+        }
+        let kind = read_state(&self.path, &self.id)?.store;
+        durable::delete_folder(&self.path.join("journal"))?;
+        let (mut store, ..) = open_journal(&self.path, kind, &self.id)?;
+        entries.chunks(1_000).try_for_each(|it| store.append(it))?;
+        self.has_history = true;
+        Ok(())
+    }
+
+    /// Writes a file that the record has already. The local folder is a copy, so nothing is synced.
+    fn write(&mut self, name: &str, bytes: &[u8]) -> Result<()> {
+        let about = write_file(&self.path.join(name), bytes)?;
+        self.stamps.insert(name.to_owned(), stamp(&about));
+        Ok(())
+    }
+
+    pub fn remove(&mut self) -> Result<()> {
+        self.stamps.clear();
+        match self.path.exists() {
+            true => durable::delete_folder(&self.path),
+            false => Ok(()),
+        }
+    }
+
+    /// Adds commits of the journal to the history, with the rejects that they name.
+    pub fn record_steps(&self, history: &mut History, entries: &[Entry]) -> Result<()> {
+        for Entry { step, keys } in entries {
+            match step {
+                Step::Intended(lane, _) => drop(history.intended.insert(*lane, keys.clone())),
+                Step::Committed(lane, receipt, _) => {
+                    history.intended.remove(lane);
+                    self.record_rejects(history, receipt.rejects_length)?;
+                }
+                _ => {}
+            }
+            history.last.changes.push(Change::Step(step.clone()));
+        }
+        Ok(())
+    }
+
+    fn record_rejects(&self, history: &mut History, length: u64) -> Result<()> {
+        let (path, from) = (self.path.join(REJECTS), history.rejects_length);
+        if length > from {
+            let mut lines = vec![0; (length - from) as usize];
+            let read = fs::File::open(&path).and_then(|it| it.read_exact_at(&mut lines, from));
+            read.doing(|| format!("cannot read `{}`", path.display()))?;
+            history.last.changes.push(Change::Rejects(lines));
+            history.rejects_length = length;
+        }
+        Ok(())
+    }
+
+    /// Brings the recorded files up to date, and writes the blobs that they need.
+    pub fn record_files(&mut self, shelf: &Shelf, log: &str, folder: &mut Folder) -> Result<()> {
+        let of_file = format!("{}-file-", self.id);
+        for (name, now) in files_in(&self.path)? {
+            let is_own = name == "lock" || name == REJECTS && folder.history.is_some();
+            let known = folder.files.get(&name);
+            let is_same = self.stamps.get(&name) == Some(&now) && known.is_some();
+            if !(is_own || is_same && now.0 > ALWAYS_READ)
+                && let Some(bytes) = durable::read(&self.path.join(&name))?
+            {
+                let content = shelf.content((log, &of_file), bytes, known)?;
+                folder.files.insert(name.clone(), content);
+                self.stamps.insert(name, now);
+            }
+        }
+        let Some(History { last, .. }) = &mut folder.history else {
+            return Ok(());
+        };
+        let of_history = self.history_blobs();
+        for subfolder in SUBFOLDERS {
+            for (name, now) in files_in(&self.path.join(subfolder))? {
+                let name = format!("{subfolder}/{name}");
+                if self.stamps.get(&name) != Some(&now)
+                    && let Some(bytes) = durable::read(&self.path.join(&name))?
+                {
+                    let content = shelf.content((log, &of_history), bytes, None)?;
+                    last.changes.push(Change::File(name.clone(), content));
+                    self.stamps.insert(name, now);
+                }
+            }
+        }
+        let segment = encode(last)?;
+        if segment.len() >= FULL_SEGMENT {
+            *last = Segment {
+                before: Some(shelf.put_blob(log, &of_history, &segment)?),
+                changes: Vec::new(),
+            };
+        }
+        Ok(())
+    }
+}
+
+/// The changes of a history in order: all, or those `since_branch`.
+pub(super) fn changes(
+    shelf: &Shelf,
+    log: &str,
+    history: &History,
+    since_branch: bool,
+) -> Result<Vec<Change>> {
+    let (mut backwards, mut next) = (Vec::new(), Some(history.last.clone()));
+    'segments: while let Some(Segment { before, changes }) = next {
+        for change in changes.into_iter().rev() {
+            if since_branch && matches!(change, Change::Branched) {
+                break 'segments;
+            }
+            backwards.push(change);
+        }
+        next = before.map(|it| shelf.segment(log, &it)).transpose()?;
+    }
+    backwards.reverse();
+    Ok(backwards)
+}
+
+/// Returns the new length of the file.
+pub(super) fn append_lines(rejects: &mut Rejects, lines: &[u8]) -> Result<u64> {
+    rejects.append(String::from_utf8_lossy(lines).lines())
+}
+
+/// Refuses the path of a file in a history that leads elsewhere.
+pub(super) fn checked_path(name: &str) -> Result<&str> {
+    match name.split_once('/') {
+        Some((folder, file)) if SUBFOLDERS.contains(&folder) && is_plain(file) => Ok(name),
+        _ => Err(Error::new(
+            Kind::JournalDamaged,
+            "the checkpoint names a file outside of its job",
+        )),
+    }
+}
+
+pub(super) fn write_file(path: &Path, bytes: &[u8]) -> Result<fs::Metadata> {
+    let write = || {
+        path.parent().map_or(Ok(()), disk::make_folders)?;
+        let mut file = disk::new_temporary(path)?;
+        file.write_all(bytes)?;
+        file.metadata()
+    };
+    write().doing(|| format!("cannot write `{}`", path.display()))
+}
+
+fn stamp(about: &fs::Metadata) -> Stamp {
+    (about.len(), about.mtime(), about.mtime_nsec())
+}
+
+/// The files of a folder, without temporary ones; none if it is missing.
+fn files_in(folder: &Path) -> Result<Vec<(String, Stamp)>> {
+    let list = || {
+        let mut files = Vec::new();
+        for entry in fs::read_dir(folder)? {
+            let entry = entry?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            match entry.metadata() {
+                Ok(about) if about.is_file() && is_plain(&name) && !name.ends_with(".tmp") => {
+                    files.push((name, stamp(&about)));
+                }
+                Err(cause) if cause.kind() != ErrorKind::NotFound => return Err(cause),
+                _ => {}
+            }
+        }
+        Ok(files)
+    };
+    match list() {
+        Err(cause) if cause.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        files => files.doing(|| format!("cannot list `{}`", folder.display())),
+    }
+}

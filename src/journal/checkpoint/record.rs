@@ -1,0 +1,198 @@
+//! A record of a log: who has written it, and everything that the folders of its jobs hold.
+//!
+//! Stored, it is a line of text, a version, the postcard encoding of head and folders, and the BLAKE3 hash of all that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Kind, Result};
+use crate::job::{JobId, LaneId, Step};
+use crate::journal::store::record::{decode, encode, other_version};
+use crate::journal::{Holder, Process};
+use crate::model::Key;
+
+const MAGIC: &[u8] = b"elysiactl checkpoint\n";
+const VERSION: u8 = 1;
+
+/// The folders of a record by their path in a state directory, such as `jobs/7f3c9a1b`.
+pub(super) type Folders = BTreeMap<String, Folder>;
+
+/// What a record says about itself. The default stands for a log without records.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Head {
+    pub log: String,
+    pub number: u64,
+    pub writer: Option<Writer>,
+    /// True if the writer still works on the jobs.
+    pub is_held: bool,
+    /// True if a process that was taken over may still be writing to a server.
+    pub is_contested: bool,
+    /// Unix seconds, by the writer's clock.
+    pub written: i64,
+    /// The longest time that one of the writer's requests to a server may take.
+    pub write_timeout: Duration,
+    /// The records that have taken the log from a process that may be alive. They are never deleted.
+    pub fences: Vec<u64>,
+}
+
+/// A process that writes records.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Writer {
+    /// Random, because process ids are reused.
+    pub nonce: u128,
+    pub holder: Holder,
+    pub process: Process,
+}
+
+impl Head {
+    /// By our clock, which may differ from the writer's.
+    pub fn age(&self) -> Duration {
+        let seconds = Timestamp::now().as_second().saturating_sub(self.written);
+        Duration::from_secs(seconds.try_into().unwrap_or(0))
+    }
+
+    /// The process that holds the log, unless that is `own` or known to have ended.
+    pub fn rival(&self, own: &Writer) -> Option<&Writer> {
+        let is_rival = |it: &&Writer| self.is_held && *it != own && !it.process.has_ended();
+        self.writer.as_ref().filter(is_rival)
+    }
+}
+
+/// The folder of a job or of a run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Folder {
+    /// The files at its top.
+    pub files: BTreeMap<String, Content>,
+    /// `None` for a run, and once the journal of a job is deleted.
+    pub history: Option<History>,
+}
+
+/// What an unfinished job has done. It only grows.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct History {
+    pub last: Segment,
+    /// The keys of the batch that each lane has intended and not committed.
+    pub intended: BTreeMap<LaneId, Vec<Key>>,
+    /// The length of `rejects.jsonl` in these changes.
+    pub rejects_length: u64,
+    /// The files whose paths begin like this are not needed.
+    pub skipped: Vec<String>,
+}
+
+/// Changes, and the blob with the segment before them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Segment {
+    pub before: Option<Blob>,
+    pub changes: Vec<Change>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Change {
+    Step(Step),
+    /// More lines of `rejects.jsonl`.
+    Rejects(Vec<u8>),
+    /// A file in a subfolder.
+    File(String, Content),
+    /// The changes before this one are those of the job that a share was made from.
+    Branched,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Content {
+    Inline(Vec<u8>),
+    Blob(Blob),
+}
+
+/// An object beside the records. Its key is used only once.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Blob {
+    pub key: String,
+    pub hash: [u8; 32],
+}
+
+pub(super) fn seal(head: &Head, folders: &Folders) -> Result<Vec<u8>> {
+    let mut bytes = [MAGIC, &[VERSION], &encode(&(head, folders))?].concat();
+    let hash = blake3::hash(&bytes);
+    bytes.extend_from_slice(hash.as_bytes());
+    Ok(bytes)
+}
+
+/// Refuses bytes that are not this record of this log.
+pub(super) fn unseal(bytes: &[u8], log: &str, number: u64) -> Result<(Head, Folders)> {
+    let damaged = |why: &str| Error::new(Kind::JournalDamaged, why);
+    if !bytes.starts_with(MAGIC) {
+        return Err(damaged("it is damaged, or another program has written it"));
+    }
+    let is_intact = |(sealed, hash): &(&[u8], &[u8; 32])| blake3::hash(sealed).as_bytes() == *hash;
+    let sealed = bytes.split_last_chunk::<32>().filter(is_intact);
+    let (version, body) = sealed
+        .and_then(|(sealed, _)| sealed.get(MAGIC.len()..)?.split_first())
+        .ok_or_else(|| damaged("it does not match its checksum"))?;
+    if *version != VERSION {
+        return Err(other_version("checkpoints", (*version).into(), VERSION));
+    }
+    let (head, folders): (Head, Folders) = decode(body)?;
+    if head.log != log || head.number != number || number == u64::MAX {
+        return Err(damaged("it belongs to another job"));
+    }
+    let is_sound = |(name, folder): (&String, &Folder)| {
+        let id = name.strip_prefix("jobs/").or(name.strip_prefix("runs/"));
+        id.is_some_and(|id| JobId::parse(id).is_ok())
+            && folder.files.keys().all(|file| is_plain(file))
+    };
+    match folders.iter().all(is_sound) {
+        true => Ok((head, folders)),
+        false => Err(damaged("it names a file outside of its job")),
+    }
+}
+
+/// True for the name of a file that leads into no other folder.
+pub(super) fn is_plain(name: &str) -> bool {
+    !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sealed(folder: &str, file: &str) -> Vec<u8> {
+        let head = Head {
+            log: "jobs/a".into(),
+            number: 3,
+            ..Head::default()
+        };
+        let files = [(file.to_owned(), Content::Inline(b"{}".to_vec()))].into();
+        let history = None;
+        seal(&head, &[(folder.into(), Folder { files, history })].into()).unwrap()
+    }
+
+    #[test]
+    fn a_record_is_refused_with_any_changed_byte_and_in_another_place() {
+        let bytes = sealed("jobs/7f3c9a1b", "state.json");
+        assert_eq!(unseal(&bytes, "jobs/a", 3).unwrap().1.len(), 1);
+        for at in 0..bytes.len() {
+            let mut changed = bytes.clone();
+            changed[at] ^= 1;
+            assert!(unseal(&changed, "jobs/a", 3).is_err(), "{at}");
+            assert!(unseal(&bytes[..at], "jobs/a", 3).is_err(), "{at}");
+        }
+        assert!(unseal(&bytes, "jobs/b", 3).is_err() && unseal(&bytes, "jobs/a", 4).is_err());
+    }
+
+    #[test]
+    fn a_record_cannot_write_outside_of_the_folder_of_its_job() {
+        for (folder, file) in [
+            ("../x", "state.json"),
+            ("jobs/../../x", "state.json"),
+            ("jobs/7f3c9a1b", "../x"),
+            ("jobs/7f3c9a1b", "/x"),
+            ("jobs/7f3c9a1b", ".."),
+        ] {
+            let error = unseal(&sealed(folder, file), "jobs/a", 3).unwrap_err();
+            assert_eq!(error.kind(), Kind::JournalDamaged, "{folder} {file}");
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! The logs of a partitioned job: one for the whole job, and one for each share.
+//!
+//! A share begins as a copy of the whole job, and commits the batches of some of its lanes. These commits are added to
+//! the journal of the whole job at the end, which then goes through its last stages as any other job does.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::local::{append_lines, changes, checked_path, write_file};
+use super::log::Log;
+use super::record::{Change, Folder, Folders};
+use super::{Checkpoint, id_of};
+use crate::error::{Error, Kind, Result};
+use crate::job::{Job, Step};
+use crate::journal::folder::identity_file;
+use crate::journal::{Entry, Holder, JobFolder, State, Store};
+
+/// The job that shares are made from.
+#[derive(Clone)]
+pub(crate) struct Seed(Folders);
+
+/// The last record of the log of a share. Nothing of it is on this machine.
+pub(crate) struct ShareRecord<'a> {
+    checkpoint: &'a Checkpoint,
+    log: Arc<Log>,
+    folder: Folder,
+    pub state: State,
+}
+
+impl Checkpoint {
+    /// The job in the log that is in focus, for shares that do not need the files whose paths begin as in `skipped`.
+    pub fn seed(&self, skipped: &[String]) -> Seed {
+        let logs = self.all_logs();
+        let mut folders: Folders = logs.iter().flat_map(|log| log.folders()).collect();
+        for history in folders.values_mut().flat_map(|it| &mut it.history) {
+            history.last.changes.push(Change::Branched);
+            history.skipped = skipped.to_vec();
+        }
+        Seed(folders)
+    }
+
+    /// Begins the log in focus, which this process holds, with a job as `prepare` changes its local folder.
+    pub fn branch(
+        &self,
+        name: &str,
+        Seed(folders): &Seed,
+        prepare: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        let log = self.log(name);
+        log.replace(folders.clone(), prepare)?;
+        self.note_folders(&log);
+        log.unpack()
+    }
+
+    /// `None` if the share has not begun.
+    pub fn share(&self, name: &str) -> Result<Option<ShareRecord<'_>>> {
+        let log = Arc::new(Log::new(name, &self.common));
+        log.read()?;
+        let Some((id, folder)) = log.folders().pop_first() else {
+            return Ok(None);
+        };
+        let (shelf, file) = (&self.common.shelf, folder.files.get("state.json"));
+        let (id, file) = id_of(&id).zip(file).ok_or_else(|| lacks(name, "state"))?;
+        Ok(Some(ShareRecord {
+            state: State::parse(&shelf.bytes(name, file)?, &id)?,
+            checkpoint: self,
+            log,
+            folder,
+        }))
+    }
+}
+
+impl ShareRecord<'_> {
+    /// The process that works on the share, as far as clocks can tell.
+    pub fn holder(&self) -> Option<Holder> {
+        self.log.active_holder()
+    }
+
+    /// The process that has written the record, if that is at most `age` ago.
+    pub fn writer_within(&self, age: Duration) -> Option<Holder> {
+        let head = self.log.head();
+        let is_recent = head.age() <= age;
+        head.writer.filter(|_| is_recent).map(|it| it.holder)
+    }
+
+    /// As [`JobFolder::identity`].
+    pub fn identity(&self, collection: Option<&str>) -> Result<Option<String>> {
+        let file = self.folder.files.get(&identity_file(collection));
+        let shelf = &self.checkpoint.common.shelf;
+        let bytes = file.map(|it| shelf.bytes(&self.log.name, it)).transpose()?;
+        Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    /// Adds the batches of the share to the whole job, with their rejects and their files, in one commit. Returns the
+    /// job after that. Its rules refuse a gap and an overlap.
+    pub fn add_to(&self, folder: &JobFolder, store: &mut dyn Store, mut job: Job) -> Result<Job> {
+        let (shelf, name) = (&self.checkpoint.common.shelf, &self.log.name);
+        let history = self.folder.history.as_ref();
+        let history = history.ok_or_else(|| lacks(name, "batches"))?;
+        let (mut rejects, mut entries) = (folder.rejects()?, Vec::new());
+        rejects.truncate(job.rejects_length)?;
+        for change in changes(shelf, name, history, true)? {
+            match change {
+                Change::Rejects(lines) => drop(append_lines(&mut rejects, &lines)?),
+                Change::File(file, content) => {
+                    let path = folder.path().join(checked_path(&file)?);
+                    write_file(&path, &shelf.bytes(name, &content)?)?;
+                }
+                Change::Step(Step::Committed(lane, mut receipt, cursor)) => {
+                    receipt.rejects_length = rejects.length();
+                    entries.push(Entry::from(Step::Committed(lane, receipt, cursor)));
+                }
+                Change::Step(step @ Step::Drained(_)) => entries.push(step.into()),
+                Change::Step(_) | Change::Branched => {}
+            }
+        }
+        for entry in &entries {
+            let next = job.next(entry.step.clone());
+            job = next.map_err(|cause| lacks(name, "place in the job").with_cause(cause))?;
+        }
+        store.append(&entries).map(|()| job)
+    }
+}
+
+fn lacks(log: &str, what: &str) -> Error {
+    let message = format!("`{log}` in the checkpoint has no {what}");
+    Error::new(Kind::JournalDamaged, message)
+}

@@ -1,0 +1,221 @@
+//! The objects of a checkpoint: a folder for each log, with its numbered records and, in `data`, its blobs.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use super::record::{self, Blob, Content, Folders, Head, Segment};
+use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::journal::store::record::decode;
+use crate::retry::Policy;
+use crate::storage::small_file::read_bytes;
+use crate::storage::{self, Storage};
+use crate::sync::Mutex;
+
+/// No record and no blob is longer.
+const LONGEST: u64 = 1 << 30;
+
+/// Longer files are blobs, so that records stay small.
+const LONGEST_INLINE: usize = 32 << 10;
+
+/// How long the check of a lease waits for the store.
+const LOOK: Duration = Duration::from_secs(3);
+
+pub(super) struct Shelf {
+    pub place: PathBuf,
+    storage: Mutex<Arc<dyn Storage>>,
+    /// The same place, with little patience. Most processes never need it.
+    hasty: OnceLock<Arc<dyn Storage>>,
+    has_conditions: AtomicBool,
+}
+
+impl Shelf {
+    /// Sends no request.
+    pub fn open(place: &Path) -> Result<Self> {
+        Ok(Shelf {
+            place: place.to_owned(),
+            storage: Mutex::new(storage::open_bare(place, &storage::hurried(), false)?),
+            hasty: OnceLock::new(),
+            has_conditions: AtomicBool::new(!storage::is_remote(place)),
+        })
+    }
+
+    pub fn retry_as(&self, policy: &Policy) -> Result<()> {
+        *self.storage.lock() = storage::open_bare(&self.place, policy, false)?;
+        Ok(())
+    }
+
+    pub fn storage(&self) -> Arc<dyn Storage> {
+        self.storage.lock().clone()
+    }
+
+    /// The names in a folder.
+    pub fn names(&self, folder: &str) -> Result<Vec<String>> {
+        let listed = self.storage().list(folder)?.into_iter();
+        Ok(listed.map(|(name, _)| name).collect())
+    }
+
+    /// The numbers of the records of a log, in order.
+    pub fn numbers(&self, log: &str) -> Result<Vec<u64>> {
+        let names = self.names(log)?;
+        let mut numbers: Vec<u64> = names.iter().filter_map(|it| it.parse().ok()).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    /// `None` if there is no such record.
+    pub fn read(&self, log: &str, number: u64) -> Result<Option<(Head, Folders)>> {
+        self.read_in(&*self.storage(), log, number)
+    }
+
+    /// Like [`Shelf::read`]; gives up on the store soon.
+    pub fn glance(&self, log: &str, number: u64) -> Result<Option<Head>> {
+        let hasty = match self.hasty.get() {
+            Some(hasty) => hasty,
+            None => {
+                let policy = Policy {
+                    patience: Some(LOOK),
+                    ..Policy::default()
+                };
+                let opened = storage::open_bare(&self.place, &policy, false)?;
+                self.hasty.get_or_init(|| opened)
+            }
+        };
+        Ok(self.read_in(&**hasty, log, number)?.map(|it| it.0))
+    }
+
+    fn read_in(
+        &self,
+        storage: &dyn Storage,
+        log: &str,
+        number: u64,
+    ) -> Result<Option<(Head, Folders)>> {
+        let key = key(log, number);
+        let bytes = read_bytes(storage, &key, LONGEST)?;
+        let record = bytes.map(|bytes| record::unseal(&bytes, log, number));
+        record
+            .transpose()
+            .map_err(|error| self.unusable(log, &key, error))
+    }
+
+    /// False if the number is taken.
+    pub fn create(&self, head: &Head, folders: &Folders) -> Result<bool> {
+        let (storage, key) = (self.storage(), key(&head.log, head.number));
+        let bytes = record::seal(head, folders)?;
+        if storage::is_remote(&self.place) {
+            self.check_conditions()?;
+            return storage.create(&key, &bytes);
+        }
+        // Only a link is exclusive on network file systems, too.
+        let own = format!("{}/.{}.tmp", head.log, uuid::Uuid::new_v4().simple());
+        storage.make_folder(&head.log)?;
+        let linked = storage.write(&own, &bytes).and_then(|file| {
+            file.sync()?;
+            match fs::hard_link(storage.path(&own), storage.path(&key)) {
+                Err(cause) if cause.kind() == ErrorKind::AlreadyExists => Ok(false),
+                linked => linked
+                    .map(|()| true)
+                    .doing(|| format!("cannot create the link `{}`", storage.path(&key).display())),
+            }
+        });
+        storage.remove(&own)?;
+        storage.sync_folder(&head.log).and(linked)
+    }
+
+    /// Refuses a store at which two processes could both create the same record.
+    pub fn check_conditions(&self) -> Result<()> {
+        if self.has_conditions.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        if self.storage().check_writable()?.is_some() {
+            let message = format!(
+                "`{}` ignores conditions on writes, so it cannot keep two processes of a job apart",
+                self.place.display()
+            );
+            return Err(Error::new(Kind::Incompatible, message)
+                .with_kept("nothing was changed")
+                .with_hint("pass another store, or a shared folder, with --checkpoint"));
+        }
+        self.has_conditions.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    pub fn remove(&self, log: &str, number: u64) -> Result<()> {
+        self.storage().remove(&key(log, number))
+    }
+
+    /// Writes a blob whose name begins with `start`.
+    pub fn put_blob(&self, log: &str, start: &str, bytes: &[u8]) -> Result<Blob> {
+        let (storage, folder) = (self.storage(), data(log));
+        let key = format!("{folder}/{start}{}", uuid::Uuid::new_v4().simple());
+        storage.make_folder(&folder)?;
+        storage.put(&key, bytes)?;
+        let hash = *blake3::hash(bytes).as_bytes();
+        Ok(Blob { key, hash })
+    }
+
+    /// The content for a record. `known` is kept if it is a blob with these bytes.
+    pub fn content(
+        &self,
+        (log, start): (&str, &str),
+        bytes: Vec<u8>,
+        known: Option<&Content>,
+    ) -> Result<Content> {
+        Ok(match known {
+            _ if bytes.len() <= LONGEST_INLINE => Content::Inline(bytes),
+            Some(Content::Blob(blob)) if blob.hash == *blake3::hash(&bytes).as_bytes() => {
+                Content::Blob(blob.clone())
+            }
+            _ => Content::Blob(self.put_blob(log, start, &bytes)?),
+        })
+    }
+
+    pub fn bytes(&self, log: &str, content: &Content) -> Result<Vec<u8>> {
+        match content {
+            Content::Inline(bytes) => Ok(bytes.clone()),
+            Content::Blob(blob) => self.blob(log, blob),
+        }
+    }
+
+    pub fn segment(&self, log: &str, blob: &Blob) -> Result<Segment> {
+        decode(&self.blob(log, blob)?).map_err(|error| self.unusable(log, &blob.key, error))
+    }
+
+    fn blob(&self, log: &str, Blob { key, hash }: &Blob) -> Result<Vec<u8>> {
+        let is_inside = key.split('/').all(record::is_plain);
+        let bytes = is_inside.then(|| read_bytes(&*self.storage(), key, LONGEST));
+        let why = match bytes.transpose()?.flatten() {
+            Some(bytes) if blake3::hash(&bytes).as_bytes() == hash => return Ok(bytes),
+            Some(_) => "it does not match its checksum",
+            None => "it is missing",
+        };
+        Err(self.unusable(log, key, Error::new(Kind::JournalDamaged, why)))
+    }
+
+    /// The error for an object of a log that cannot be used.
+    pub fn unusable(&self, log: &str, key: &str, error: Error) -> Error {
+        let storage = self.storage();
+        let start_over = format!(
+            "to start over, delete `{}`; blocked writes and activated tenants of its job are then not undone",
+            storage.path(log).display()
+        );
+        let hint = error.hint().map_or(start_over, str::to_owned);
+        let path = storage.path(key);
+        error
+            .within(format!("cannot use the checkpoint `{}`", path.display()))
+            .with_kept("nothing was changed")
+            .with_hint(hint)
+    }
+}
+
+/// The folder with the blobs of a log.
+pub(super) fn data(log: &str) -> String {
+    format!("{log}/data")
+}
+
+fn key(log: &str, number: u64) -> String {
+    format!("{log}/{number:010}")
+}

@@ -1,0 +1,263 @@
+//! Cuts a collection into ranges with about the same number of objects, without listing all ids.
+//!
+//! The counts of the tenants say in which of them a cut lies. There, a page of ids shows how dense the ids are at one
+//! place. The range with the most estimated objects is halved by another page until all are small, and until the estimates
+//! add up to the count. That finds random ids, sequences and mixtures of both, with a few requests for each share.
+
+use crate::error::Result;
+use crate::job::Bounds;
+use crate::model::{Key, ObjectId, Tenant};
+use crate::retry::Policy;
+use crate::weaviate::read::source::CollectionSource;
+
+/// The number of ids in a sample. The error of its density is about 4.5 %.
+const SAMPLE: u32 = 500;
+
+/// Of a sample, only one id in this number is kept.
+const STRIDE: usize = 10;
+
+/// A range of ids of which the first ones were listed.
+struct Piece {
+    /// Listed ids, each with the number of listed objects up to it. Never empty.
+    known: Vec<(u128, f64)>,
+    /// The distance between its ids; `None` if all were listed.
+    spacing: Option<f64>,
+    until: u128,
+}
+
+impl Piece {
+    /// `None` if the ids after the start of the range lie beyond it. `is_full` if more may follow them.
+    fn of(ids: &[u128], is_full: bool, until: u128) -> Option<Self> {
+        let within = &ids[..ids.partition_point(|id| *id <= until)];
+        let last = within.len().checked_sub(1)?;
+        let spacing_of = |count: usize| (within[last] - within[last - count]) as f64 / count as f64;
+        let is_open = is_full && within.len() == ids.len() && last > 0;
+        let kept = (0..last).step_by(STRIDE).chain([last]);
+        Some(Piece {
+            known: kept.map(|at| (within[at], at as f64 + 1.0)).collect(),
+            // The sample may end in a sequence that is far denser than its start.
+            spacing: is_open.then(|| spacing_of(last).min(3.0 * spacing_of(last.min(40)))),
+            until,
+        })
+    }
+
+    fn last(&self) -> (u128, f64) {
+        self.known.last().copied().unwrap_or_default()
+    }
+
+    /// The estimated number of objects that were not listed.
+    fn rest(&self) -> f64 {
+        let width = (self.until - self.last().0) as f64;
+        self.spacing.map_or(0.0, |spacing| width / spacing.max(1.0))
+    }
+
+    /// Where to list next, in a tenant with this number of objects.
+    fn middle(&self, count: f64) -> u128 {
+        let last = self.last().0;
+        if self.rest() <= f64::from(SAMPLE) {
+            return last;
+        }
+        let farthest = 2.0 * count * self.spacing.unwrap_or(1.0);
+        last + ((self.until - last) / 2).min(farthest as u128)
+    }
+}
+
+/// The piece to halve next; `None` if the estimates are good enough for shares of this size.
+fn coarsest(pieces: &[Piece], count: f64, share: f64) -> Option<usize> {
+    let total: f64 = pieces.iter().map(|it| it.last().1 + it.rest()).sum();
+    let variance: f64 = pieces.iter().map(|it| it.rest().powi(2)).sum();
+    let noise = 3.0 * (variance / f64::from(SAMPLE)).sqrt();
+    let is_plausible = (total - count).abs() <= noise + share / 4.0;
+    let rests = pieces.iter().map(Piece::rest).enumerate();
+    let (at, rest) = rests.max_by(|one, two| one.1.total_cmp(&two.1))?;
+    (rest > 0.0 && (rest > share / 4.0 || !is_plausible)).then_some(at)
+}
+
+/// The ids up to which lie these fractions of the objects.
+fn quantiles(pieces: &[Piece], fractions: &[f64]) -> Vec<u128> {
+    let (mut points, mut total) = (Vec::new(), 0.0);
+    for piece in pieces {
+        points.extend(piece.known.iter().map(|(id, count)| (*id, total + count)));
+        total += piece.last().1 + piece.rest();
+        points.extend(piece.spacing.map(|_| (piece.until, total)));
+    }
+    let quantile = |fraction: &f64| {
+        let wanted = fraction * total;
+        let at = points.partition_point(|(_, count)| *count < wanted);
+        match (at.checked_sub(1).map(|it| points[it]), points.get(at)) {
+            (Some((from, before)), Some((to, after))) => {
+                let step = (to - from) as f64 * (wanted - before) / (after - before);
+                from + (step as u128).min(to - from)
+            }
+            (_, point) => point.map_or(u128::MAX, |(id, _)| *id),
+        }
+    };
+    fractions.iter().map(quantile).collect()
+}
+
+impl CollectionSource {
+    /// At most `lanes` ranges that cover all keys, for `shares` processes. A tenant that was not counted is not read and
+    /// not cut, and counts as an average one.
+    pub(crate) async fn even_ranges(
+        &self,
+        policy: &Policy,
+        (lanes, shares): (u32, u32),
+    ) -> Result<Vec<Bounds>> {
+        let count_of = |tenant: &Tenant| match tenant.name() {
+            Some(_) => self.counted.get(tenant).map(|count| *count as f64),
+            None => Some(self.total as f64),
+        };
+        let average = (self.total as f64 / self.counted.len().max(1) as f64).max(1.0);
+        let weight_of = |tenant: &Tenant| count_of(tenant).unwrap_or(average);
+        let total: f64 = self.tenants.iter().map(weight_of).sum();
+        let (lane, share) = (total / f64::from(lanes), total / f64::from(shares));
+        let mut places = (1..lanes).map(|it| f64::from(it) * lane).peekable();
+        let (mut cuts, mut before) = (Vec::new(), 0.0);
+        for tenant in &self.tenants {
+            let (weight, mut fractions) = (weight_of(tenant), Vec::new());
+            while let Some(place) = places.next_if(|it| *it <= before + weight && weight > 0.0) {
+                fractions.push((place - before) / weight);
+            }
+            before += weight;
+            let ids = match count_of(tenant).filter(|count| *count > (lane / 16.0).max(1.0)) {
+                _ if fractions.is_empty() => continue,
+                Some(count) => {
+                    let pieces = self.pieces(policy, tenant, (count, share)).await?;
+                    quantiles(&pieces, &fractions)
+                }
+                None => vec![u128::MAX],
+            };
+            cuts.extend(ids.into_iter().map(|id| Key {
+                tenant: tenant.clone(),
+                id: ObjectId::from_u128(id),
+            }));
+        }
+        Ok(Bounds::between(cuts))
+    }
+
+    /// The ids of a tenant with `count` objects, in order.
+    async fn pieces(
+        &self,
+        policy: &Policy,
+        tenant: &Tenant,
+        (count, share): (f64, f64),
+    ) -> Result<Vec<Piece>> {
+        let sample = async |after: Option<u128>, until: u128| {
+            let list = || self.list(tenant, after.map(ObjectId::from_u128), SAMPLE, self.plan);
+            let page = match policy.run("sample ids", list).await {
+                // The share that meets the unreadable object reports it.
+                Err(error) if super::is_unreadable(&error) => return Ok(None),
+                page => page?,
+            };
+            let after = after.map(|id| Key {
+                tenant: tenant.clone(),
+                id: ObjectId::from_u128(id),
+            });
+            super::check_order(&page, after.as_ref())?;
+            let ids: Vec<u128> = page.keys().map(|key| key.id.to_u128()).collect();
+            let asked = SAMPLE.min(self.cap.load(std::sync::atomic::Ordering::Relaxed));
+            Ok::<_, crate::error::Error>(Piece::of(&ids, page.given() >= asked as usize, until))
+        };
+        let mut pieces = Vec::from_iter(sample(None, u128::MAX).await?);
+        // While applications write, the estimates may never agree with the count.
+        for _ in 0..200 + 40 * (count / share) as usize {
+            let Some(at) = coarsest(&pieces, count, share) else {
+                break;
+            };
+            let middle = pieces[at].middle(count);
+            let until = std::mem::replace(&mut pieces[at].until, middle);
+            if let Some(next) = sample(Some(middle), until).await? {
+                pieces.insert(at + 1, next);
+            }
+        }
+        Ok(pieces)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::model::CollectionName;
+    use crate::sandbox::{Activity, Sandbox, Settings, sample_definition};
+    use crate::weaviate::{Client, ReadPlan, Role};
+
+    /// The ratio of the largest share to the smallest, and the number of requests, for these ids of each tenant.
+    async fn balance(tenants: &[(&str, Vec<u128>)], shares: u32) -> (f64, usize) {
+        let sandbox = Sandbox::start(Settings::default()).await.unwrap();
+        let (store, mut definition) = (sandbox.store(), sample_definition("A"));
+        definition["multiTenancyConfig"] = serde_json::json!({"enabled": tenants.len() > 1});
+        store.create(&definition).unwrap();
+        store.fill("Sample", 1, 1, 1);
+        let sample = store.object("Sample", "", store.dump("Sample")[0].id);
+        let mut sample = Arc::unwrap_or_clone(sample.unwrap());
+        sample.properties = "{}".into();
+        let mut keys = Vec::new();
+        for (tenant, ids) in tenants {
+            if !tenant.is_empty() {
+                store.add_tenant("A", tenant, Activity::Hot);
+            }
+            for id in ids {
+                store.put("A", tenant, Uuid::from_u128(*id), Some(sample.clone()));
+                let (tenant, id) = (Tenant::named(tenant), ObjectId::from_u128(*id));
+                keys.push(Key { tenant, id });
+            }
+        }
+        keys.sort();
+        let counts = tenants
+            .iter()
+            .map(|it| (Tenant::named(it.0), it.1.len() as u64));
+        let client = Arc::new(Client::new(&sandbox.connection(), Role::Source).unwrap());
+        let names = counts.clone().map(|it| it.0).collect();
+        let name = CollectionName::parse("A").unwrap();
+        let source = CollectionSource::new(client, name, names, ReadPlan::KeysOverRest);
+        let (source, policy) = (source.counted(counts), Policy::default());
+        let ranges = source.even_ranges(&policy, (shares, shares)).await.unwrap();
+        let up_to = |end: &Option<Key>, open: usize| {
+            end.as_ref()
+                .map_or(open, |end| keys.partition_point(|key| key <= end))
+        };
+        let size = |range: &Bounds| match range {
+            Bounds::Keys { after, until } => up_to(until, keys.len()) - up_to(after, 0),
+            Bounds::Frames { .. } => 0,
+        };
+        let sizes: Vec<usize> = ranges.iter().map(size).collect();
+        assert_eq!(
+            (sizes.len(), sizes.iter().sum()),
+            (shares as usize, keys.len())
+        );
+        let (most, least) = (sizes.iter().max().unwrap(), sizes.iter().min().unwrap());
+        (*most as f64 / *least as f64, sandbox.requests().len())
+    }
+
+    #[tokio::test]
+    async fn shares_are_even_for_random_and_sequential_ids_and_for_skewed_tenants() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut any = |count: usize| Vec::from_iter((0..count).map(|_| random.u128(..)));
+        let sequence = |first: u128, count: u128| Vec::from_iter(first..first + count);
+        let names: Vec<String> = (0..200).map(|number| format!("t{number:03}")).collect();
+        let mut skewed: Vec<_> = names.iter().map(|name| (name.as_str(), any(15))).collect();
+        skewed[77].1 = any(27_000);
+        let hidden = [any(15_000), sequence(u128::MAX / 3, 15_000)].concat();
+        let bursts = (0..6).flat_map(|day| sequence(day << 100, 1_000 + 1_600 * day));
+        for (what, tenants) in [
+            ("random", vec![("", any(30_000))]),
+            ("sequential", vec![("", sequence(1, 30_000))]),
+            ("a sequence among random ids", vec![("", hidden)]),
+            ("bursts", vec![("", bursts.collect())]),
+            ("skewed", skewed),
+        ] {
+            for shares in [3, 100] {
+                let (ratio, requests) = balance(&tenants, shares).await;
+                assert!(ratio < 1.5, "{what}, {shares} shares: {ratio}");
+                assert!(
+                    requests < 200,
+                    "{what}, {shares} shares: {requests} requests"
+                );
+            }
+        }
+    }
+}
