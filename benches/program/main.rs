@@ -18,6 +18,7 @@ mod formats;
 mod measure;
 mod nights;
 mod ours;
+mod partitions;
 mod program;
 mod reads;
 mod references;
@@ -48,6 +49,9 @@ struct Args {
     /// The server's gRPC address
     #[arg(long)]
     grpc: Option<String>,
+    /// The address of the server's Prometheus metrics, for its CPU time and requests in `partitions`
+    #[arg(long)]
+    server_metrics: Option<String>,
     /// The REST address of another server that `copies` copies to
     #[arg(long, requires = "target_grpc")]
     target_url: Option<String>,
@@ -72,7 +76,7 @@ struct Args {
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, references, replicas, catch-up, nights, long-night (comma-separated)
+    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, references, replicas, catch-up, nights, long-night, partitions, partitioned-restores, shares, shards (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',
@@ -208,6 +212,12 @@ fn set(collection: &str, objects: u64, dimensions: usize) -> DataSet {
 impl Run {
     async fn everything(&self, table: &mut Table) -> Result<(), Failure> {
         let wants = |what: &str| self.args.only.iter().any(|only| only == what);
+        self.partitions(table).await?;
+        // Those have their own collections.
+        let is_done = |only: &String| partitions::SUBJECTS.contains(&only.as_str());
+        if self.args.only.iter().all(is_done) {
+            return Ok(());
+        }
         let (d1, d2) = (
             set("BenchD1", self.args.d1, 384),
             set("BenchD2", self.args.d2, 1536),
