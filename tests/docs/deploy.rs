@@ -39,7 +39,8 @@ fn all() -> Vec<(String, String)> {
 /// The arguments in a line that runs the program; in YAML, the list of arguments. A variable stands for some text.
 fn arguments(line: &str) -> Option<Vec<String>> {
     if let Some(list) = line.trim().strip_prefix("args: ") {
-        return Some(serde_json::from_str(list).unwrap());
+        let list = list.replace("$(JOB_COMPLETION_INDEX)", "0");
+        return Some(serde_json::from_str(&list.replace("$(RUN_ID)", "id")).unwrap());
     }
     let words: Vec<String> = line
         .split_whitespace()
@@ -71,8 +72,8 @@ fn every_command_line_in_deploy_is_valid() {
             };
             let line = ["elysiactl".to_owned()].into_iter().chain(words);
             let line: Vec<OsString> = line.map(OsString::from).collect();
-            // The public parser has no value for this command.
-            if line.iter().any(|word| word == "drill") {
+            // The public parser has no value for these commands.
+            if line.iter().any(|word| word == "drill" || word == "finish") {
                 args::command().try_get_matches_from(&line).unwrap();
                 continue;
             }

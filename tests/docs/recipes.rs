@@ -14,6 +14,7 @@ use crate::pages;
 
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article");
 const SLURM: &str = "deploy/slurm/backup.sbatch";
+const SLURM_PARTITIONS: &str = "deploy/slurm/partitions.sbatch";
 
 /// A command line, and what its scheduler does after a failure.
 struct Recipe {
@@ -21,6 +22,8 @@ struct Recipe {
     /// The exit codes after which the scheduler starts the command again.
     restarts_after: Vec<i32>,
     most_starts: usize,
+    /// False if each start has an empty state folder, as a pod without a volume has.
+    keeps_state: bool,
 }
 
 fn read(path: &str) -> String {
@@ -40,6 +43,24 @@ fn once(line: &str) -> Recipe {
         line: line.to_owned(),
         restarts_after: Vec::new(),
         most_starts: 1,
+        keeps_state: true,
+    }
+}
+
+/// The command line of a container, with its variables as a shell writes them.
+fn container_line(manifest: &str) -> String {
+    let words: Vec<String> = serde_json::from_str(after(manifest, "args: ")).unwrap();
+    let line = format!("elysiactl {}", words.join(" "));
+    line.replace("$(", "${").replace(')', "}")
+}
+
+/// The pods of a Job that may fail as often as its field `limit` says.
+fn pods(job: &str, limit: &str) -> Recipe {
+    Recipe {
+        line: container_line(job),
+        restarts_after: serde_json::from_str(after(job, "values: ")).unwrap(),
+        most_starts: after(job, limit).parse::<usize>().unwrap() + 1,
+        keeps_state: job.contains("persistentVolumeClaim:"),
     }
 }
 
@@ -90,6 +111,9 @@ impl Recipe {
                 .last()
                 .is_none_or(|code| self.restarts_after.contains(code))
         {
+            if !self.keeps_state && world.state_dir().exists() {
+                std::fs::remove_dir_all(world.state_dir()).unwrap();
+            }
             codes.push(start(shell(world, &self.line)).wait().code.unwrap());
         }
         codes
@@ -177,6 +201,7 @@ fn the_systemd_unit() {
         line: after(&unit, "ExecStart=/usr/bin/").to_owned(),
         restarts_after: (1..=255).filter(|code| !last.contains(code)).collect(),
         most_starts,
+        keeps_state: true,
     }
     .survives_nights_with_failures();
 }
@@ -186,26 +211,74 @@ fn the_kubernetes_cronjob() {
     let job = read("deploy/kubernetes/base/cronjob.yaml");
     let number = |start: &str| -> usize { after(&job, start).parse().unwrap() };
     assert!(number("startingDeadlineSeconds: ") + number("activeDeadlineSeconds: ") < 24 * 3600);
-    let words: Vec<String> = serde_json::from_str(after(&job, "args: ")).unwrap();
+    pods(&job, "backoffLimit: ").survives_nights_with_failures();
+}
+
+#[test]
+fn the_kubernetes_cronjob_without_a_volume() {
+    let line = container_line(&read("deploy/kubernetes/s3/bucket.yaml"));
+    let job = read("deploy/kubernetes/base/cronjob.yaml");
     Recipe {
-        line: format!("elysiactl {}", words.join(" ")),
-        restarts_after: serde_json::from_str(after(&job, "values: ")).unwrap(),
-        most_starts: number("backoffLimit: ") + 1,
+        line: line.replace("${ELYSIACTL_OUTPUT}", "backups"),
+        keeps_state: false,
+        ..pods(&job, "backoffLimit: ")
     }
     .survives_nights_with_failures();
 }
 
-/// Starts a task of the array, in a process group of its own.
-fn slurm_task(world: &World, task: usize, restarts: usize) -> Running {
-    let mut command = shell(world, &read(SLURM));
+#[test]
+fn the_last_kubernetes_job_succeeds_only_when_every_share_is_done() {
+    let world = world();
+    let shares = read("deploy/kubernetes/partitions/shares.yaml");
+    let finish = read("deploy/kubernetes/partitions/finish.yaml");
+    let run = |mut pods: Recipe, index: usize| {
+        let variables = "RUN_ID=one COLLECTION=Article ELYSIACTL_OUTPUT=backups";
+        let line = pods.line;
+        pods.line = format!("export {variables} JOB_COMPLETION_INDEX={index}; {line}");
+        pods.night(&world)
+    };
+    let share = |index| run(pods(&shares, "backoffLimitPerIndex: "), index);
+    let last_step = || run(pods(&finish, "backoffLimit: "), 0);
+
+    for index in 1..after(&shares, "completions: ").parse().unwrap() {
+        assert_eq!(share(index), [0]);
+    }
+    let (faults, always) = (world.sandbox.faults(), When::Nth(1..=u64::MAX));
+    faults.add(Rule::new(PAGES.0, PAGES.1, always, support::unavailable()));
+    assert_eq!(share(0), [5; 4]);
+    faults.clear();
+    assert_eq!(last_step(), [5]);
+
+    assert_eq!(share(0), [0]);
+    // A pod that is lost just after it has finished the job is replaced, and its successor fails.
+    assert_eq!(share(0), [8]);
+    assert_eq!(last_step(), [0]);
+    let restore = "col restore --from backups --latest --name-suffix Copy";
+    world.run(restore).with(0);
+    world.assert_equal("Article", "ArticleCopy");
+}
+
+/// A batch script with these arguments, in a process group of its own.
+fn batch_script(world: &World, path: &str, words: &str, restarts: usize) -> Command {
+    let mut command = shell(world, &read(path));
     command
+        .arg(path)
+        .args(words.split_whitespace())
         .process_group(0)
         .env("SLURM_SUBMIT_DIR", world.path())
-        .env("SLURM_ARRAY_JOB_ID", "77")
-        .env("SLURM_ARRAY_TASK_ID", task.to_string())
         .env("SLURM_RESTART_COUNT", restarts.to_string())
-        .env("ELYSIACTL_GRACE", "50ms");
-    start(command)
+        .env("ELYSIACTL_GRACE", "50ms")
+        .envs([("RUN_ID", "one"), ("CHECKPOINT", "checkpoints")])
+        .env("SHARES", "2");
+    command
+}
+
+/// Starts a task of an array.
+fn array_task(mut script: Command, task: usize) -> Running {
+    script
+        .env("SLURM_ARRAY_JOB_ID", "77")
+        .env("SLURM_ARRAY_TASK_ID", task.to_string());
+    start(script)
 }
 
 /// True if the script has requeued its task since the last call.
@@ -217,27 +290,24 @@ fn was_requeued(world: &World) -> bool {
     })
 }
 
-#[test]
-fn the_slurm_task_is_requeued_three_times_at_most_and_never_after_scancel() {
-    let world = world();
+/// Lets task 1 of an array lose the server, reach its time limit and be cancelled.
+fn is_requeued_three_times_at_most_and_never_after_scancel(world: &World, path: &str, words: &str) {
     let faults = world.sandbox.faults();
-    slurm_task(&world, 2, 0).wait().with(0);
-    assert!(!was_requeued(&world));
-
+    let task = |restarts| array_task(batch_script(world, path, words, restarts), 1);
     faults.add(Rule::any(When::Nth(1..=u64::MAX), Fault::ResetBefore));
     for restarts in 0..=3 {
-        slurm_task(&world, 1, restarts).wait().with(5);
-        assert_eq!(was_requeued(&world), restarts < 3);
+        task(restarts).wait().with(5);
+        assert_eq!(was_requeued(world), restarts < 3);
     }
     faults.clear();
 
-    assert_eq!(after(&read(SLURM), "#SBATCH --signal="), "B:USR1@60");
+    assert_eq!(after(&read(path), "#SBATCH --signal="), "B:USR1@60");
     for is_cancelled in [false, true] {
         let always = When::Nth(1..=u64::MAX);
         faults.add(Rule::new(PAGES.0, PAGES.1, always, Fault::Stall(None)));
         let (arrived, arrival) = std::sync::mpsc::channel();
         world.at_request(1, PAGES, move || arrived.send(()).unwrap());
-        let task = slurm_task(&world, 1, 0);
+        let task = task(0);
         let minute = std::time::Duration::from_secs(60);
         arrival.recv_timeout(minute).unwrap();
         if is_cancelled {
@@ -246,12 +316,36 @@ fn the_slurm_task_is_requeued_three_times_at_most_and_never_after_scancel() {
             task.signal(Signal::USR1);
         }
         task.wait().with(4);
-        assert_eq!(was_requeued(&world), !is_cancelled);
+        assert_eq!(was_requeued(world), !is_cancelled);
         faults.clear();
     }
+}
 
-    slurm_task(&world, 1, 1).wait().with(0);
+#[test]
+fn the_slurm_array_of_collections() {
+    let world = world();
+    let task = |task| array_task(batch_script(&world, SLURM, "", 0), task).wait();
+    task(2).with(0);
+    assert!(!was_requeued(&world));
+    is_requeued_three_times_at_most_and_never_after_scancel(&world, SLURM, "");
+    task(1).with(0);
     world.run("backups check Article Tenanted").with(0);
+}
+
+#[test]
+fn the_slurm_array_of_shares_and_its_last_step() {
+    let world = world();
+    let backup = "col backup Article -o backups --verify";
+    let script = |words| batch_script(&world, SLURM_PARTITIONS, words, 0);
+    array_task(script(backup), 0).wait().with(0);
+    is_requeued_three_times_at_most_and_never_after_scancel(&world, SLURM_PARTITIONS, backup);
+    start(script("jobs finish")).wait().with(5);
+    assert!(!was_requeued(&world));
+
+    array_task(script(backup), 1).wait().with(0);
+    start(script("jobs finish")).wait().with(0);
+    assert!(!was_requeued(&world));
+    world.run("backups check Article").with(0);
 }
 
 #[test]
@@ -262,14 +356,10 @@ fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_
     );
     let cron = after(&page, "0 9 * * 0 ");
     let job = read("deploy/kubernetes/drill/cronjob.yaml");
-    let words: Vec<String> = serde_json::from_str(after(&job, "args: ")).unwrap();
     for (line, keeps_state) in [
         (&cron[cron.find("elysiactl ").unwrap()..], true),
         (after(&unit, "ExecStart=/usr/bin/"), true),
-        (
-            &format!("elysiactl {}", words.join(" ")).replace("$(ARCHIVES)", "$ARCHIVES"),
-            false,
-        ),
+        (&container_line(&job), false),
     ] {
         let (first, second) = (world(), world());
         second.run("col rm Article Tenanted --force").with(0);

@@ -1,5 +1,6 @@
 """Three Weaviate nodes on loopback, started from a given binary, and nginx in front of them."""
 
+import contextlib
 import http.client
 import json
 import os
@@ -43,6 +44,17 @@ def wait_until(what, is_done, seconds=180):
             pass
         time.sleep(0.2)
     raise TimeoutError(what)
+
+
+@contextlib.contextmanager
+def started(command, log, env=None):
+    """Runs a server, with its output in the file `log`, until the block ends."""
+    # Ctrl-C must not reach the server, which may be needed to clean up.
+    with log.open("a") as file, subprocess.Popen(command, env=env, stdout=file, stderr=file, start_new_session=True) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
 
 
 class Cluster:

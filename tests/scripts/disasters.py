@@ -85,9 +85,9 @@ class Site:
         assert '"errors"' not in json.dumps(reply), reply
         return reply
 
-    def run(self, line, code=0):
-        """Returns the messages of a command that must end with `code`."""
-        settings = {
+    def variables(self):
+        """The environment of the program."""
+        return {
             "AWS_ENDPOINT_URL": f"http://{self.store}",
             "AWS_ACCESS_KEY_ID": "root",
             "AWS_SECRET_ACCESS_KEY": KEY,
@@ -96,6 +96,10 @@ class Site:
             "WEAVIATE_API_KEY": KEY,
             "HOME": str(self.home),
         }
+
+    def run(self, line, code=0):
+        """Returns the messages of a command that must end with `code`."""
+        settings = self.variables()
         words, began = [Path(self.options.program).resolve(), *shlex.split(line)[1:]], time.monotonic()
         ended = subprocess.run(words, cwd=self.home, env=settings, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         print(f"  exit code {ended.returncode} after {time.monotonic() - began:.1f}s: {line}", flush=True)

@@ -9,6 +9,7 @@ spec:
         spec:
           containers:
             - name: elysiactl
+              args: ["col", "backup", "--all", "--activate-tenants", "--resume", "--verify", "--keep-last", "7", "--checkpoint", "$(ELYSIACTL_OUTPUT)/.checkpoints"]
               env:
                 - name: ELYSIACTL_OUTPUT
                   value: s3://my-bucket/weaviate
@@ -19,3 +20,7 @@ spec:
                 - secretRef:
                     name: weaviate-backup-bucket
                     optional: true
+          volumes:
+            - name: data
+              persistentVolumeClaim: null
+              emptyDir: {}

@@ -1,8 +1,13 @@
-# Archives in a bucket. Only the state of unfinished jobs stays on the volume.
+# Archives and checkpoints in a bucket. The pod needs no persistent volume.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
   - ../base
 patches:
   - path: bucket.yaml
-  - path: volume.yaml
+  - patch: |
+      $patch: delete
+      apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: weaviate-backup

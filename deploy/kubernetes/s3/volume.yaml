@@ -1,8 +1,0 @@
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: weaviate-backup
-spec:
-  resources:
-    requests:
-      storage: 1Gi
