@@ -64,6 +64,7 @@ fn is_read_of(sources: &str, owner: &str, id: &str) -> bool {
 fn is_read(sources: &str, id: &str) -> bool {
     [
         "args",
+        "added",
         "self",
         "typed",
         "flags",

@@ -271,8 +271,8 @@ pub(super) fn status_line(run: &RunState, clock: &Clock) -> Result<String> {
 impl Progress {
     fn update(&mut self, event: &Event<'_>, now: Duration) {
         let run = self.runs.of(event);
-        // A task starts its partitioned job once for each step.
-        if matches!(event, Event::Started { job, .. } if run.job.as_ref().is_some_and(|it| it != *job))
+        // A task starts its partitioned job once for each step, and only the last one has an end.
+        if matches!(event, Event::Started { job, .. } if run.job.as_ref().is_some_and(|it| it != *job || run.summary.is_some()))
         {
             self.jobs.push(JobReport::of(run));
         }
