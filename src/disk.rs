@@ -165,7 +165,7 @@ pub fn share_with_group(file: &File) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(0o640))
 }
 
-/// Creates a folder and its missing parents. Each new name is durable on return. An existing folder is not changed.
+/// Creates a folder and its missing parents. Their names are durable on return. An existing folder is not changed.
 pub fn make_folders(path: &Path) -> io::Result<()> {
     make_folders_with(path, PRIVATE, |parent| sync_folder(parent).map(drop))
 }
@@ -186,6 +186,10 @@ fn make_folders_with(
     };
     let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !folder.exists();
     let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
+    // Whoever has created the last existing folder may not have synced its name. It may also be on a read-only disk.
+    if let Some(parent) = path.ancestors().nth(missing.len() + 1) {
+        let _ = sync(parent);
+    }
     for folder in missing.iter().rev() {
         match DirBuilder::new().mode(PRIVATE).create(folder) {
             // Another process created the folder at the same time.
@@ -324,7 +328,10 @@ mod tests {
             Ok(())
         })
         .unwrap();
-        assert_eq!(synced, [top.to_owned(), top.join("a"), top.join("a/b")]);
+        assert_eq!(
+            synced[1..],
+            [top.to_owned(), top.join("a"), top.join("a/b")]
+        );
         assert_eq!(
             (mode(&top.join("a")), mode(&top.join("a/b/c"))),
             (0o700, 0o700)
@@ -335,7 +342,7 @@ mod tests {
             Ok(())
         })
         .unwrap();
-        assert_eq!(synced, [top.join("a/b")]);
+        assert_eq!(synced, [top.join("a"), top.join("a/b")]);
         let failed = make_folders_with(&top.join("e"), PRIVATE, |_| Err(ErrorKind::Other.into()));
         assert!(failed.is_err(), "an unsynced name was called durable");
     }

@@ -133,6 +133,8 @@ impl<'a> Deletion<'a> {
             if is_marked {
                 return Ok(Removal::Begun);
             }
+            // A power cut must not bring back a manifest without its files.
+            storage.sync_folder(archive)?;
         }
         remove_all(storage, archive)?;
         Ok(Removal::Done)

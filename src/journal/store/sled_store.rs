@@ -2,8 +2,9 @@
 //!
 //! Measured facts about sled 0.34.7 explain the code. `flush` does not fsync on Linux, so we sync sled's file through
 //! our own handle. An incomplete `*.generating` snapshot, left by a full disk, makes every later `open` fail, so we
-//! delete it first; this is safe because we hold the lock of the job. sled may panic on damaged data, in `open` and
-//! later, so we turn panics into errors. Background flushing is off: only a commit writes.
+//! delete it first; this is safe because we hold the lock of the job. The same goes for `conf`, which sled never syncs,
+//! and writes again from our settings. sled may panic on damaged data, in `open` and later, so we turn panics into
+//! errors. Background flushing is off: only a commit writes.
 
 use std::fs::{self, File, Permissions, TryLockError};
 use std::os::unix::fs::PermissionsExt;
@@ -24,7 +25,7 @@ const CLOSING_PAUSE: Duration = Duration::from_millis(1);
 
 /// Opens and reads the database in `dir`, or creates it. The caller must hold the lock of the job.
 pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>, Job, KeptIds)> {
-    delete_torn_snapshots(dir)?;
+    delete_unsynced_files(dir)?;
     let (dir, id) = (dir.to_owned(), id.clone());
     // In a separate thread, because sled must not run in an async task and a panic must not end the caller's thread.
     let opening = thread::Builder::new()
@@ -53,14 +54,11 @@ fn make_private(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-fn delete_torn_snapshots(dir: &Path) -> Result<()> {
+fn delete_unsynced_files(dir: &Path) -> Result<()> {
     let listing = || format!("cannot list `{}`", dir.display());
     for entry in fs::read_dir(dir).doing(listing)? {
         let path = entry.doing(listing)?.path();
-        if path
-            .extension()
-            .is_some_and(|ending| ending == "generating")
-        {
+        if path.ends_with("conf") || path.extension().is_some_and(|it| it == "generating") {
             fs::remove_file(&path).doing(|| format!("cannot delete `{}`", path.display()))?;
         }
     }
