@@ -19,6 +19,8 @@ pub(super) enum Stage {
     Recreate,
     /// Count the remaining objects.
     CountLeft,
+    /// Deactivate tenants again. No later run would do that for a job that is done.
+    Deactivate,
 }
 
 impl engine::Stage for Stage {
@@ -29,6 +31,7 @@ impl engine::Stage for Stage {
             Stage::CountInactive => "count inactive",
             Stage::Recreate => "re-create",
             Stage::CountLeft => "count left",
+            Stage::Deactivate => "deactivate",
         }
     }
 }

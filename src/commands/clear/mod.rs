@@ -361,6 +361,7 @@ fn verb<'a>(
         chosen,
         selection: plan.selected.selection,
         to_activate: plan.to_activate,
+        activated: Default::default(),
         has_inactive: plan
             .tenants
             .iter()

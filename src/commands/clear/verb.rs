@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use tokio::sync::OnceCell;
+
 use crate::commands::assurance;
 use crate::commands::clear::facts::{Check, ClearFacts, Left, Stage};
 use crate::commands::clear::plan::MAX_ACTIVATED;
@@ -43,6 +45,8 @@ pub(super) struct Clear<'a> {
     pub(super) selection: Selection,
     /// Inactive tenants that are activated to delete their objects by id.
     pub(super) to_activate: BTreeSet<Tenant>,
+    /// Set when this run has activated them.
+    pub(super) activated: OnceCell<Obligation>,
     /// True if some tenants are inactive.
     pub(super) has_inactive: bool,
     /// How ids are read.
@@ -135,6 +139,8 @@ impl Clear<'_> {
             };
         }
         replicas::keep(self.session, &self.client, &self.folder)?;
+        // An earlier run may have failed here, and deactivated them.
+        self.activate(facts).await?;
         let witnesses = match self.is_by_id(facts) {
             true => self.delete_witnesses().await?,
             false => 0,
@@ -263,6 +269,18 @@ impl Clear<'_> {
         Ok(count)
     }
 
+    /// Activates the tenants whose objects are deleted by id, once in each run. False if there are none.
+    async fn activate(&self, facts: &ClearFacts) -> Result<bool> {
+        if !self.is_by_id(facts) || self.to_activate.is_empty() {
+            return Ok(false);
+        }
+        let tenants: Vec<String> = self.to_activate.iter().map(Tenant::to_string).collect();
+        let name = &self.request.collection;
+        let activate = || obligations::activate(&self.folder, &self.client, name, &tenants);
+        self.activated.get_or_try_init(activate).await?;
+        Ok(true)
+    }
+
     /// Records witnesses in tenants that were just activated and could not be read before.
     async fn note_witnesses(&self) -> Result<()> {
         let marks = self.guard.marks();
@@ -324,7 +342,12 @@ impl Verb for Clear<'_> {
     }
 
     fn after(&self, _: &ClearFacts) -> Result<Vec<Stage>> {
-        Ok(vec![Stage::CountLeft])
+        let is_woken = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
+        let mut stages = vec![Stage::CountLeft];
+        if self.folder.obligations()?.iter().any(is_woken) {
+            stages.push(Stage::Deactivate);
+        }
+        Ok(stages)
     }
 
     async fn run(&self, stage: Stage, _: &Job, mut facts: ClearFacts) -> Result<ClearFacts> {
@@ -342,16 +365,17 @@ impl Verb for Clear<'_> {
                 facts.differs = self.recreation.recreate(is_checked).await?;
             }
             Stage::CountLeft => facts.count_left(self.count_left(&facts).await?),
+            Stage::Deactivate => {
+                obligations::settle_if_same(self.session, &self.folder, &self.client, &self.guard)
+                    .await?
+            }
         }
         Ok(facts)
     }
 
     async fn ends(&self, _: Pass, _: &Job, facts: &ClearFacts) -> Result<Ends> {
         replicas::keep(self.session, &self.client, &self.folder)?;
-        if self.is_by_id(facts) && !self.to_activate.is_empty() {
-            let to_activate: Vec<String> = self.to_activate.iter().map(Tenant::to_string).collect();
-            let name = &self.request.collection;
-            obligations::activate(&self.folder, &self.client, name, &to_activate).await?;
+        if self.activate(facts).await? {
             self.note_witnesses().await?;
         }
         let (client, name) = (self.client.clone(), self.request.collection.clone());
