@@ -271,7 +271,8 @@ impl Session {
                 ))
             }
             Ok(Some(summary)) => {
-                report::conclude(&folder, &summary)?;
+                let kept = "the work is done, but the report of the job may be missing";
+                report::conclude(&folder, &summary).map_err(|error| error.with_kept(kept))?;
                 self.reporter.event(&Event::Finished {
                     job: folder.id(),
                     summary: &summary,

@@ -372,11 +372,7 @@ async fn give_up(verb: Copy<'_>, error: Error) -> Error {
     let (session, folder) = (verb.session, verb.folder.clone());
     let finished = std::mem::take(&mut *verb.finished.lock());
     if !finished.is_empty() {
-        return with_complete(
-            error,
-            (&finished, verb.members.len()),
-            ("copy", folder.id()),
-        );
+        return with_complete(error, (&finished, verb.members.len()), ("copy", &folder));
     }
     take_back_all(verb.members.iter().map(|it| &it.target).collect(), &error).await;
     if verb.is_sync() {

@@ -192,7 +192,7 @@ impl<'a> Restore<'a> {
         with_complete(
             error,
             (&finished, self.members.len()),
-            ("restore", self.folder.id()),
+            ("restore", &self.folder),
         )
     }
 }

@@ -4,7 +4,8 @@ use crate::commands::session::{is_forbidden, is_refusal};
 use crate::commands::target::Target;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, JobId, Member, Verdict};
+use crate::job::{Identity, Member, Verdict};
+use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 
 impl Target<'_> {
@@ -60,11 +61,13 @@ pub(in crate::commands) struct Finished {
 pub(in crate::commands) fn with_complete(
     error: Error,
     (finished, all): (&[Finished], usize),
-    (verb, job): (&str, &JobId),
+    (verb, folder): (&str, &JobFolder),
 ) -> Error {
-    if finished.is_empty() {
+    // A job that is done cannot be resumed.
+    if finished.is_empty() || folder.state().is_ok_and(|state| state.is_done) {
         return error;
     }
+    let job = folder.id();
     let (complete, others): (Vec<_>, Vec<_>) = finished
         .iter()
         .partition(|it| it.verdict == Verdict::Complete);
