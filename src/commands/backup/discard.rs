@@ -13,16 +13,21 @@ use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::{Session, is_published};
 use crate::error::Result;
 use crate::event::Event;
-use crate::journal::{JobFolder, State};
+use crate::journal::{Flag, JobFolder, State};
 use crate::model::CollectionName;
 use crate::storage::Staging;
 use crate::weaviate::Role;
+
+/// In the job's state: the deletion of its unfinished archive has begun, so a job that outlives it cannot continue.
+pub(super) const DISCARDED: Flag = Flag::named("discarded");
 
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
 pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     let identity = &state.spec.identity;
     let storage = storage_of(identity)?;
     if let Some(name) = ARCHIVE.of(state)? {
+        // A full disk must not prevent the deletion that frees it.
+        let _ = folder.update_state(|state| DISCARDED.set(state));
         Staging::of(&*storage, &name).discard()?;
         if storage.is_append_only() {
             catalog::abandon(&*storage, &name)?;

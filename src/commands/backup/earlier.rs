@@ -2,6 +2,7 @@
 
 use crate::catalog::is_differential;
 use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
+use crate::commands::backup::discard::DISCARDED;
 use crate::commands::backup::lineage::{Lineage, open_base};
 use crate::commands::backup::{BackupOperation, LACKING, lease};
 use crate::commands::driver::{Earlier, Fate};
@@ -60,6 +61,12 @@ impl BackupOperation<'_> {
         if self.is_too_old(state)? {
             return Ok(Some(format!(
                 "job {} is too old to be resumed (--resume-within); the backup starts over",
+                state.job
+            )));
+        }
+        if DISCARDED.is_in(state) && !is_published(state) {
+            return Ok(Some(format!(
+                "job {} was interrupted while it was cancelled; the backup starts over",
                 state.job
             )));
         }
