@@ -291,14 +291,19 @@ impl Recreation {
                 {
                     Ok(Undone::Nothing)
                 }
-                Owner::Unknown(why) => Err(self.not_identified(&why)),
                 // The user vouches that this is the collection that should be there.
-                Owner::Others if self.is_vouched_for && self.is_same_server()? => {
+                Owner::Others | Owner::Unknown(_)
+                    if self.is_vouched_for && self.is_same_server()? =>
+                {
                     Ok(match self.shape(&kept, &found)? {
                         Shape::Equal => Undone::Nothing,
                         _ => Undone::Replaced,
                     })
                 }
+                Owner::Unknown(why) => Err(self.not_identified(&why).with_hint(format!(
+                    "to keep the collection as it is, run `elysiactl jobs cancel {} --moved`",
+                    self.folder.id()
+                ))),
                 Owner::Others => Err(self.created_by_others()),
             },
         }
