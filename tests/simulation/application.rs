@@ -1,0 +1,223 @@
+//! The applications: they write through aliases, and keep a ledger of what the server has acknowledged.
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Settings, Store, sample_id};
+use fastrand::Rng;
+use serde_json::{Value, json};
+use support::program::World;
+use uuid::Uuid;
+
+use crate::model::{self, ANCHOR, Collection, Entry, Key, Ledger, Tenants};
+use crate::plan::Setup;
+
+const NAMES: [&str; 2] = ["Article", "Book"];
+const TENANTS: [&str; 4] = ["amber", "blue", "coral", "dune"];
+
+pub struct Application {
+    /// An address of the main site that has no faults.
+    server: World,
+    definition: Value,
+    has_references: bool,
+    random: Rng,
+    /// The last version that was sent.
+    version: u64,
+    pub collections: Vec<Collection>,
+}
+
+impl Application {
+    /// Creates and fills the collections.
+    pub fn start(setup: &Setup, settings: Settings, store: &Store, seed: u64) -> Self {
+        let mut definition = json!({
+            "vectorizer": "none",
+            "properties": [{"name": "title", "dataType": ["text"]}, {"name": "views", "dataType": ["int"]}],
+            "multiTenancyConfig": {"enabled": setup.has_tenants},
+        });
+        if let Some(cluster) = &setup.cluster {
+            definition["replicationConfig"] =
+                json!({"factor": 3, "deletionStrategy": cluster.deletion_strategy});
+        }
+        let tenants = TENANTS[..3].iter().filter(|_| setup.has_tenants);
+        let tenants: Tenants = tenants.map(|it| (it.to_string(), Activity::Hot)).collect();
+        let collection = |name: &str| Collection {
+            alias: format!("{name}Live"),
+            name: name.to_owned(),
+            tenants: tenants.clone(),
+            ledger: Ledger::default(),
+        };
+        let settings = Settings {
+            auto_schema: false,
+            ..settings
+        };
+        let mut application = Application {
+            server: World::over(settings, store.balancer()),
+            definition,
+            has_references: setup.has_references,
+            random: Rng::with_seed(seed),
+            version: 0,
+            collections: NAMES.map(collection).into(),
+        };
+        (0..NAMES.len()).for_each(|subject| application.recreate(subject));
+        application
+    }
+
+    fn send(&self, method: &str, path: &str, body: &Value) -> bool {
+        let address = self.server.sandbox.addr();
+        let reply = support::send(address, method, path, &body.to_string());
+        // Two writes never have the same time.
+        self.server.store().advance_clock(Duration::from_millis(2));
+        reply.starts_with("HTTP/1.1 20") && !reply.contains("FAILED")
+    }
+
+    /// The definition of a collection with this name, as it is sent.
+    pub fn definition(&self, name: &str) -> Value {
+        let mut definition = self.definition.clone();
+        definition["class"] = name.into();
+        if self.has_references {
+            let properties = definition["properties"].as_array_mut().unwrap();
+            properties.push(json!({"name": "parent", "dataType": [name]}));
+        }
+        definition
+    }
+
+    /// Creates what is missing of a collection, and undoes every temporary change.
+    pub fn repair(&self, subject: usize) {
+        let (collection, store) = (&self.collections[subject], self.server.store());
+        let name = &collection.name;
+        if store.definition(name).is_none() {
+            assert!(self.send("POST", "/v1/schema", &self.definition(name)));
+        }
+        for (tenant, activity) in &collection.tenants {
+            store.add_tenant(name, tenant, *activity);
+            store.set_activity(name, tenant, *activity);
+        }
+        store.set_read_only(name, false);
+        if !store.aliases().contains_key(&collection.alias) {
+            store.add_alias(&collection.alias, name);
+        }
+    }
+
+    /// Deletes a collection, and creates one with other objects under its name. Some have the old ids.
+    pub fn recreate(&mut self, subject: usize) {
+        let old = self.collections[subject].ledger.now.clone();
+        let path = format!("/v1/schema/{}", self.collections[subject].name);
+        assert!(self.send("DELETE", &path, &Value::Null));
+        self.collections[subject].ledger.record(Entry::Recreation);
+        self.repair(subject);
+        let mut keys: Vec<Key> = old.into_keys().step_by(2).collect();
+        keys.retain(|(tenant, _)| self.active_tenants(subject).contains(tenant));
+        self.fill(subject);
+        self.put(subject, keys);
+    }
+
+    /// Inserts the missing anchors, and enough objects for several batches.
+    pub fn fill(&mut self, subject: usize) {
+        let (now, tenants) = (
+            &self.collections[subject].ledger.now,
+            self.active_tenants(subject),
+        );
+        let anchors = tenants.into_iter().map(|tenant| (tenant, ANCHOR));
+        let anchors = anchors.filter(|key| !now.contains_key(key)).collect();
+        let missing = if now.len() < 8 {
+            self.random.usize(10..24)
+        } else {
+            0
+        };
+        self.put(subject, anchors);
+        let keys = (0..missing).map(|_| self.new_key(subject)).collect();
+        self.put(subject, keys);
+    }
+
+    /// Inserts, updates or deletes one object. The server may refuse it.
+    pub fn write(&mut self, subject: usize) {
+        let active = self.active_tenants(subject);
+        let keys = self.collections[subject].ledger.now.keys();
+        let keys: Vec<&Key> = keys.filter(|(tenant, _)| active.contains(tenant)).collect();
+        match (self.random.choice(keys).cloned(), self.random.u8(..4)) {
+            (Some(key), 0) if key.1 != ANCHOR => self.delete(subject, key),
+            (Some(key), 1 | 2) => self.put(subject, vec![key]),
+            _ => {
+                let key = self.new_key(subject);
+                self.put(subject, vec![key]);
+            }
+        }
+    }
+
+    /// Adds, deletes, activates or deactivates a tenant. The first one always stays active.
+    pub fn change_a_tenant(&mut self, subject: usize) {
+        let (collection, store) = (&mut self.collections[subject], self.server.store());
+        if collection.tenants.is_empty() {
+            return;
+        }
+        let tenant = TENANTS[self.random.usize(1..TENANTS.len())];
+        let activity = match collection.tenants.remove(tenant) {
+            Some(_) if self.random.u8(..4) == 0 => {
+                store.remove_tenant(&collection.name, tenant);
+                return collection.ledger.now.retain(|key, _| key.0 != tenant);
+            }
+            Some(Activity::Hot) => Activity::Cold,
+            _ => Activity::Hot,
+        };
+        collection.tenants.insert(tenant.to_owned(), activity);
+        self.repair(subject);
+    }
+
+    pub fn activate_all_tenants(&mut self) {
+        for subject in 0..self.collections.len() {
+            let tenants = self.collections[subject].tenants.values_mut();
+            tenants.for_each(|it| *it = Activity::Hot);
+            self.repair(subject);
+        }
+    }
+
+    /// The id of some object.
+    pub fn some_id(&mut self, subject: usize) -> Option<Uuid> {
+        let keys = self.collections[subject].ledger.now.keys();
+        self.random.choice(keys).map(|key| key.1)
+    }
+
+    fn active_tenants(&self, subject: usize) -> Vec<String> {
+        let tenants = &self.collections[subject].tenants;
+        if tenants.is_empty() {
+            return vec![String::new()];
+        }
+        let active = tenants.iter().filter(|(_, it)| **it == Activity::Hot);
+        active.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn new_key(&mut self, subject: usize) -> Key {
+        let tenant = self.random.choice(self.active_tenants(subject)).unwrap();
+        (tenant, sample_id("Simulation", self.random.u64(..), 0))
+    }
+
+    /// Writes one batch. Several objects are only sent while nothing is blocked.
+    fn put(&mut self, subject: usize, keys: Vec<Key>) {
+        let writes: Vec<(Key, u64)> = keys.into_iter().zip(self.version + 1..).collect();
+        self.version += writes.len() as u64;
+        let alias = &self.collections[subject].alias;
+        let name = self.server.store().aliases().remove(alias);
+        let linked = name.as_deref().filter(|_| self.has_references);
+        let object = |((tenant, id), version): &(Key, u64)| {
+            json!({
+                "class": alias, "tenant": tenant, "id": id,
+                "properties": model::properties(*id, *version, linked), "vector": model::vector(*version),
+            })
+        };
+        let batch = json!({"objects": writes.iter().map(object).collect::<Vec<_>>()});
+        if !writes.is_empty() && self.send("POST", "/v1/batch/objects", &batch) {
+            for (key, version) in writes {
+                let entry = Entry::Write(key, Some(version));
+                self.collections[subject].ledger.record(entry);
+            }
+        }
+    }
+
+    fn delete(&mut self, subject: usize, key: Key) {
+        let alias = &self.collections[subject].alias;
+        let path = format!("/v1/objects/{alias}/{}?tenant={}", key.1, key.0);
+        if self.send("DELETE", &path, &Value::Null) {
+            let entry = Entry::Write(key, None);
+            self.collections[subject].ledger.record(entry);
+        }
+    }
+}

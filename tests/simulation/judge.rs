@@ -1,0 +1,447 @@
+//! The promises, checked after each step: exit code 0 means exact, nothing acknowledged is lost, and nothing is left.
+
+use std::collections::BTreeSet;
+
+use elysiactl::sandbox::{Activity, Dumped, Store};
+use serde_json::Value;
+
+use crate::archives::{self, Archive};
+use crate::commands::{Clear, Command, SUCCESS_MARK, Task, standby};
+use crate::faults::Fault;
+use crate::model::{self, Collection, Contents, Ledger, Promise, Tenants};
+use crate::sites::{Site, Sites};
+
+/// A broken promise.
+#[derive(Debug)]
+pub struct Finding {
+    /// The same words for all findings of a kind.
+    pub what: String,
+    pub details: String,
+}
+
+impl Finding {
+    pub fn new(what: &str, details: impl Into<String>) -> Self {
+        Finding {
+            what: what.to_owned(),
+            details: details.into(),
+        }
+    }
+}
+
+pub type Verdict<T = ()> = Result<T, Finding>;
+
+fn require(holds: bool, what: &str, details: impl std::fmt::Debug) -> Verdict {
+    if holds {
+        return Ok(());
+    }
+    Err(Finding::new(what, format!("{details:?}")))
+}
+
+/// What has happened in a step.
+#[derive(Default)]
+pub struct Outcome {
+    /// True if the command has ended with exit code 0.
+    pub is_success: bool,
+    pub runs: u64,
+    pub crashes: u64,
+    pub struck: BTreeSet<Fault>,
+    pub has_cancelled: bool,
+    pub has_restarted: bool,
+    /// True if the command was typed again when no job was unfinished.
+    pub has_repeated: bool,
+    /// The length of the ledger when the last run started.
+    pub entries_before_last_run: usize,
+    /// The objects of the collection that somebody else has put in the place of the target.
+    pub foreign: Option<Vec<Dumped>>,
+    /// Standard error of all runs.
+    pub printed: String,
+}
+
+impl Outcome {
+    pub fn has(&self, fault: Fault) -> bool {
+        self.struck.contains(&fault)
+    }
+
+    /// True if the first sync was cancelled. Its target stays, and is no standby.
+    pub fn has_spoiled_standby(&self, task: &Task<'_>) -> bool {
+        let is_first = !task.has_standby || self.has(Fault::LostStateFolder);
+        task.step.command == Command::Sync && is_first && self.has_cancelled && !self.is_success
+    }
+
+    fn has_any(&self, faults: &[Fault]) -> bool {
+        faults.iter().any(|it| self.has(*it))
+    }
+
+    fn has_lost_a_block(&self) -> bool {
+        self.has_any(&[
+            Fault::Restart,
+            Fault::RestartBetweenRuns,
+            Fault::LostStateFolder,
+        ])
+    }
+}
+
+/// The objects of a collection.
+pub fn held(store: &Store, name: &str) -> Verdict<Contents> {
+    let definition = store.definition(name).unwrap_or_default();
+    let has_references = definition["properties"].to_string().contains("parent");
+    let contents = model::contents(store.dump(name), has_references.then_some(name));
+    contents.map_err(|object| Finding::new("an object was never written like this", object))
+}
+
+/// A job that finishes with another exit code than 0 needs a reason. Crashes and lost replies are none.
+pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -> Verdict {
+    let command = task.step.command;
+    let collection = sites.application().collections[task.step.subject].clone();
+    let has_writes = !collection.ledger.entries.is_empty();
+    let is_replaced = outcome.has_any(&[
+        Fault::Recreation,
+        Fault::RecreationDuringRun,
+        Fault::ForeignTarget,
+    ]);
+    let is_compared = match command {
+        Command::Backup(backup) => backup.verifies && !backup.blocks_writes,
+        _ => matches!(command, Command::Copy { .. } | Command::Clear(_)),
+    };
+    let may_be_done = outcome.has_repeated || outcome.has(Fault::SecondRun);
+    let has_reason = match (code, command) {
+        (2, _) => false,
+        _ if is_replaced => true,
+        (3 | 13, Command::Compare) => {
+            let archive = task.archive.as_ref().unwrap();
+            archive.contents != collection.ledger.now
+                || archive.tenants != collection.tenants
+                || collection.tenants.values().any(|it| *it != Activity::Hot)
+        }
+        (13, Command::Clear(_)) if outcome.has(Fault::SecondRun) => true,
+        (3 | 13, _) if outcome.has(Fault::RefusedObject) => true,
+        (3 | 13, _) if command.blocks_writes() && outcome.has_lost_a_block() => true,
+        (3 | 13, _) => has_writes && is_compared,
+        // Only objects identify a collection with tenants, and applications may have rewritten all that the job remembers.
+        (8, _)
+            if has_writes
+                && sites.setup.has_tenants
+                && outcome
+                    .printed
+                    .contains("every object that the job remembers") =>
+        {
+            true
+        }
+        // The target exists, and applications have written since.
+        (8, Command::Copy { .. } | Command::Move) if has_writes && may_be_done => true,
+        (7 | 8, _) if outcome.has_spoiled_standby(task) => true,
+        // A target is not deleted once it is in use, or while nothing identifies it.
+        (8, Command::Move) if outcome.has_restarted => true,
+        (8, Command::Restore { .. } | Command::Copy { .. })
+            if outcome.has_restarted && outcome.printed.contains("cannot be identified") =>
+        {
+            true
+        }
+        (7 | 8, Command::Restore { .. } | Command::Copy { .. } | Command::Move) => {
+            outcome.has_cancelled
+        }
+        _ => false,
+    };
+    let what = format!("exit code {code} without a reason");
+    require(has_reason, &what, &outcome.struck)
+}
+
+/// Judges a step that has ended, and brings the model up to date.
+pub struct Judge<'a> {
+    pub sites: &'a Sites,
+    pub task: &'a Task<'a>,
+    pub outcome: &'a Outcome,
+    pub day: usize,
+    pub archives: &'a mut Vec<Archive>,
+    /// False once a lease may belong to a job that nobody knows.
+    pub knows_every_job: bool,
+}
+
+impl Judge<'_> {
+    pub fn judge(mut self) -> Verdict {
+        let command = self.task.step.command;
+        let mut collections = self.sites.application().collections.clone();
+        if matches!(
+            command,
+            Command::Backup(_) | Command::Clear(_) | Command::Prune { .. }
+        ) && command.uses_destination()
+        {
+            self.check_destination(&collections)?;
+        }
+        let subject = &mut collections[self.task.step.subject];
+        match command {
+            Command::Clear(clear) => self.check_clear(clear, subject)?,
+            Command::Move => self.check_move(subject)?,
+            _ if self.outcome.is_success => self.check_result(subject)?,
+            _ => {}
+        }
+        if let Some(foreign) = &self.outcome.foreign {
+            let store = self.sites.store(command.target_site().unwrap());
+            let is_untouched = store.dump(&self.task.target) == *foreign;
+            require(is_untouched, "a collection of somebody else is changed", "")?;
+        }
+        for collection in &collections {
+            self.check_live(collection)?;
+        }
+        self.check_nothing_is_left(&collections)?;
+        self.sites.application().collections = collections;
+        self.check_request_is_kept()
+    }
+
+    /// What a read promises in this step.
+    fn promise(&self, is_unproven: bool) -> Promise {
+        if is_unproven && !self.sites.setup.names_nodes() {
+            Promise::SomeObjects
+        } else {
+            Promise::EveryObject
+        }
+    }
+
+    fn check_live(&self, collection: &Collection) -> Verdict {
+        let (store, name) = (self.sites.store(Site::Main), &collection.name);
+        let aliased = store.aliases().remove(&collection.alias);
+        require(aliased.as_ref() == Some(name), "an alias is wrong", aliased)?;
+        model::compare(&collection.ledger.now, &held(store, name)?)
+            .map_err(|why| Finding::new("acknowledged writes are lost", why))?;
+        if self.outcome.has(Fault::RecreationDuringRun) {
+            // No job can know which of the two collections its last requests have reached.
+            self.sites.application().repair(self.task.step.subject);
+        }
+        self.check_shape(Site::Main, name, &collection.tenants)
+    }
+
+    /// Requires the definition of the applications, and these tenants.
+    fn check_shape(&self, site: Site, name: &str, tenants: &Tenants) -> Verdict {
+        let store = self.sites.store(site);
+        let found = store.tenants(name);
+        require(found == *tenants, "tenants differ", (name, found, tenants))?;
+        let mut expected = self.sites.application().definition(name);
+        if site == Site::Spare {
+            expected["replicationConfig"] = Value::Null;
+        }
+        let found = store.definition(name).unwrap_or_default();
+        require(includes(&found, &expected), "a definition differs", found)
+    }
+
+    fn check_nothing_is_left(&self, collections: &[Collection]) -> Verdict {
+        let source = &self.task.source.name;
+        let mut known = vec![source.clone(), standby(source), self.task.target.clone()];
+        known.extend(
+            collections
+                .iter()
+                .flat_map(|it| [it.name.clone(), standby(&it.name)]),
+        );
+        for store in [Site::Main, Site::Spare].map(|it| self.sites.store(it)) {
+            for name in store.collections() {
+                require(known.contains(&name), "a collection is left", &name)?;
+                let is_blocked = !store.read_only_shards(&name).is_empty();
+                require(!is_blocked, "writes stay blocked", &name)?;
+            }
+        }
+        let left = archives::leftovers(self.sites);
+        let is_clean = left.is_empty() || !self.knows_every_job;
+        require(is_clean, "files are left at the destination", left)
+    }
+
+    /// A resumed job is the job that was asked for.
+    fn check_request_is_kept(&self) -> Verdict {
+        let command = self.task.step.command;
+        // The hooks in a checkpoint are never run.
+        let is_due = self.outcome.is_success
+            && command.is_job()
+            && !command.has_checkpoint(&self.sites.setup);
+        let has_run = self.sites.path(SUCCESS_MARK).exists();
+        require(has_run || !is_due, "the hook has not run", "")?;
+        let has_expired = matches!(command, Command::Backup(_))
+            && self.outcome.printed.contains("too old to be resumed");
+        require(!has_expired, "--resume-within is dropped", "")
+    }
+
+    /// What exit code 0 promises of a command that creates or compares a collection.
+    fn check_result(&self, subject: &Collection) -> Verdict {
+        let (task, command) = (self.task, self.task.step.command);
+        let promise = self.promise(self.outcome.printed.contains("is not proven"));
+        let archive = task.archive.as_ref();
+        match command {
+            Command::Restore { to, .. } => {
+                let archive = archive.unwrap();
+                let ledger = Ledger::starting_with(archive.contents.clone());
+                self.check_target(to, &ledger, &archive.tenants, Promise::PointInTime)
+            }
+            Command::Copy { to, .. } => {
+                self.check_target(to, &subject.ledger, &subject.tenants, promise)
+            }
+            Command::Sync => {
+                let ledger = subject.ledger.after(self.outcome.entries_before_last_run);
+                self.check_target(Site::Spare, &ledger, &subject.tenants, promise)
+            }
+            Command::Compare => subject
+                .ledger
+                .explains(&archive.unwrap().contents, promise)
+                .map_err(|why| Finding::new("a comparison approves a difference", why)),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_target(
+        &self,
+        site: Site,
+        ledger: &Ledger,
+        tenants: &Tenants,
+        promise: Promise,
+    ) -> Verdict {
+        let (store, name) = (self.sites.store(site), &self.task.target);
+        let found = held(store, name)?;
+        let explained = ledger.explains(&found, promise);
+        explained.map_err(|why| Finding::new("the target is not exact", why))?;
+        for node in 1..=3 {
+            let mut replica = held(&store.replica(node), name)?;
+            replica.retain(|key, _| found.contains_key(key));
+            model::compare(&found, &replica)
+                .map_err(|why| Finding::new("a replica of the target lacks objects", why))?;
+        }
+        self.check_shape(site, name, tenants)
+    }
+
+    /// Whichever collection the alias leads to is the live one from now on.
+    fn check_move(&self, subject: &mut Collection) -> Verdict {
+        let (store, outcome) = (self.sites.store(Site::Main), self.outcome);
+        if store.aliases().get(&subject.alias) != Some(&self.task.target) {
+            return require(!outcome.is_success, "the alias is not switched", "");
+        }
+        self.check_shape(Site::Main, &subject.name, &subject.tenants)?;
+        subject.name.clone_from(&self.task.target);
+        if outcome.has_lost_a_block() && !outcome.is_success {
+            // The last writes may be only in the source, and the exit code has said so.
+            subject.ledger = Ledger::starting_with(held(store, &subject.name)?);
+        }
+        Ok(())
+    }
+
+    fn check_clear(&self, clear: Clear, subject: &mut Collection) -> Verdict {
+        if self.outcome.has(Fault::Recreation) {
+            // The new collection must stay as it is.
+            return Ok(());
+        }
+        let (ledger, outcome) = (&subject.ledger, self.outcome);
+        let left = held(self.sites.store(Site::Main), &subject.name)?;
+        let new = self.archives.iter().filter(|it| it.day == self.day);
+        let archived: Vec<&Contents> = new.map(|it| &it.contents).collect();
+        let is_cleared = left
+            .iter()
+            .all(|(key, it)| ledger.start.get(key) != Some(it));
+        require(is_cleared || !outcome.is_success, "objects remain", &left)?;
+        let is_safe = if clear.blocks_writes {
+            ledger.explains_clear(&archived, &left)
+        } else {
+            let has = |contents: &Contents, key| contents.get(key) == ledger.now.get(key);
+            let is_kept = |key| has(&left, key) || archived.iter().any(|it| has(it, key));
+            left.keys().all(|key| has(&left, key))
+                && (!clear.backs_up || ledger.now.keys().all(is_kept))
+        };
+        require(is_safe, "a clear has deleted what no archive holds", "")?;
+        subject.ledger = Ledger::starting_with(left);
+        Ok(())
+    }
+
+    fn check_destination(&mut self, collections: &[Collection]) -> Verdict {
+        let before = std::mem::take(self.archives);
+        let mut listed = archives::list(self.sites, self.day)?;
+        for archive in &mut listed {
+            match before.iter().find(|it| it.file == archive.file) {
+                Some(known) => {
+                    let is_intact = archive.is_complete || !known.is_complete;
+                    require(is_intact, "an archive is no longer complete", &known.file)?;
+                    archive.clone_from(known);
+                }
+                None if archive.is_complete => {
+                    archive.read(self.sites)?;
+                    self.check_new_archive(archive, collections)?;
+                }
+                None => {}
+            }
+        }
+        listed.sort_by_key(|it| it.day);
+        *self.archives = listed;
+        if let (Command::Backup(backup), true) = (self.task.step.command, self.outcome.is_success) {
+            let is_asked = |it: &&Collection| backup.is_of_all || it.name == self.task.source.name;
+            for name in collections.iter().filter(is_asked).map(|it| &it.name) {
+                let mut new = self
+                    .complete(name)
+                    .filter(|it| it.day == self.day)
+                    .peekable();
+                require(new.peek().is_some(), "an archive is missing", name)?;
+                let is_verified = !backup.verifies || new.any(|it| it.is_verified);
+                require(is_verified, "--verify is dropped", name)?;
+            }
+        }
+        self.check_retention(&before)
+    }
+
+    fn complete(&self, name: &str) -> impl Iterator<Item = &Archive> {
+        let all = self.archives.iter();
+        all.filter(move |it| it.is_complete && it.collection == name)
+    }
+
+    /// Every archive that is listed as complete is exact, however its backup has ended.
+    fn check_new_archive(&self, archive: &Archive, collections: &[Collection]) -> Verdict {
+        let source = collections.iter().find(|it| it.name == archive.collection);
+        let Some(source) = source else {
+            return require(false, "an archive appears late", &archive.file);
+        };
+        let promise = match self.task.step.command {
+            // A second backup may have followed a deletion.
+            Command::Clear(_) => Promise::SomeObjects,
+            command if command.blocks_writes() => Promise::PointInTime,
+            _ => self.promise(archive.is_unproven),
+        };
+        let explained = source.ledger.explains(&archive.contents, promise);
+        let details = |why| format!("{}: {why}", archive.file);
+        explained.map_err(|why| Finding::new("an archive is not exact", details(why)))?;
+        let is_equal = archive.tenants == source.tenants;
+        require(
+            is_equal,
+            "the tenants of an archive differ",
+            &archive.tenants,
+        )
+    }
+
+    /// The archives of the last steps stay, and differentials keep their bases.
+    fn check_retention(&self, before: &[Archive]) -> Verdict {
+        let is_gone = |old: &&Archive| self.archives.iter().all(|it| it.file != old.file);
+        let gone: Vec<&Archive> = before.iter().filter(is_gone).collect();
+        for old in gone.iter().filter(|it| it.is_complete) {
+            let newer = self
+                .complete(&old.collection)
+                .filter(|it| it.day >= old.day);
+            let keep_last = self.task.step.command.keep_last();
+            let may_go = keep_last.is_some_and(|count| newer.count() >= count);
+            require(may_go, "an archive is deleted too early", &old.file)?;
+        }
+        let may_lack_base =
+            |it: &&Archive| it.is_differential && it.is_complete && !gone.is_empty();
+        for known in self.archives.iter().filter(may_lack_base) {
+            let mut again = known.clone();
+            again.read(self.sites)?;
+            require(
+                again.contents == known.contents,
+                "an archive has changed",
+                &known.file,
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// True if `found` has everything that `expected` has. The server adds defaults.
+fn includes(found: &Value, expected: &Value) -> bool {
+    match (found, expected) {
+        (_, Value::Null) => true,
+        (_, Value::Object(members)) => members.iter().all(|(name, it)| includes(&found[name], it)),
+        (Value::Array(found), Value::Array(expected)) => {
+            let is_there = |it| found.iter().any(|other| includes(other, it));
+            found.len() == expected.len() && expected.iter().all(is_there)
+        }
+        _ => found == expected,
+    }
+}

@@ -1,0 +1,67 @@
+//! An operator's weeks: seeded commands of the real program, under faults and while applications write.
+//!
+//! A seed gives a [`plan`] of [`commands`] and [`faults`]. The [`operator`] carries out each step at the [`sites`], and
+//! recovers as the program tells. The [`judge`] then compares servers and archives with the [`model`].
+//!
+//! A seed repeats its plan. It does not repeat the order in which the threads of the program make their requests.
+#![cfg(target_os = "linux")]
+#![allow(clippy::print_stdout, reason = "the figures are the result")]
+
+mod application;
+mod archives;
+mod campaign;
+mod commands;
+mod faults;
+mod findings;
+mod judge;
+mod model;
+mod operator;
+mod plan;
+mod run;
+mod sites;
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use crate::faults::Fault;
+use crate::plan::Plan;
+
+/// The seeds of an ordinary test run.
+const SEEDS: std::ops::Range<u64> = 0..8;
+
+/// `ELYSIACTL_TEST_SEED` runs that seed alone. `ELYSIACTL_TEST_DURATION` runs one seed after the other for so long.
+/// `ELYSIACTL_TEST_COMMAND` leaves out the steps with other commands.
+#[test]
+fn every_history_keeps_the_promises() {
+    let variable = |name| std::env::var(name).ok();
+    let seed: Option<u64> = variable("ELYSIACTL_TEST_SEED").map(|it| it.parse().unwrap());
+    let duration = variable("ELYSIACTL_TEST_DURATION");
+    let end = duration.map(|it| Instant::now() + humantime::parse_duration(&it).unwrap());
+    let seeds = match (seed, end) {
+        (None, None) => SEEDS,
+        (Some(seed), None) => seed..seed + 1,
+        (seed, Some(_)) => seed.unwrap_or(0)..u64::MAX,
+    };
+    let seeds = seeds.take_while(|_| end.is_none_or(|end| Instant::now() < end));
+    let verb = variable("ELYSIACTL_TEST_COMMAND");
+    let plan = |seed| match &verb {
+        Some(verb) => Plan::new(seed).only(verb),
+        None => Plan::new(seed),
+    };
+    let mut figures = campaign::run(seeds.map(plan));
+    println!("{figures}");
+    if seed.is_none() && end.is_none() {
+        // A race that shows once is for a campaign to find. The ordinary run fails only for a seed that fails again.
+        figures = campaign::run(figures.findings.into_values().flatten().map(plan));
+    }
+    assert!(figures.findings.is_empty());
+}
+
+#[test]
+fn a_seed_repeats_its_plan_and_the_plans_have_every_fault() {
+    assert_eq!(Plan::new(7), Plan::new(7));
+    let steps = (0..300).flat_map(|seed| Plan::new(seed).steps);
+    let strikes = steps.flat_map(|it| it.attempts).flat_map(|it| it.strikes);
+    let planned: BTreeSet<Fault> = strikes.map(|it| it.fault).collect();
+    assert_eq!(planned, faults::all().collect());
+}
