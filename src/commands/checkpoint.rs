@@ -103,6 +103,11 @@ pub(super) fn in_use(what: &str, holder: &Holder) -> Error {
 
 /// Replaces an error that follows from a takeover or from the loss of the store, such as the interruption that both cause.
 pub(super) fn explain(session: &Session, error: Error) -> Error {
+    // A process that was suspended may have stumbled over the work of its successor before it has noticed it.
+    let is_stop = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
+    if let Some(checkpoint) = session.state.checkpoint().filter(|_| !is_stop) {
+        let _ = checkpoint.check_leases(true);
+    }
     match (fenced(session), error.hint()) {
         (Some(cause), Some(hint)) if cause.hint().is_none() => cause.with_hint(hint),
         (cause, _) => cause.unwrap_or(error),

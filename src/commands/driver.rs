@@ -218,7 +218,8 @@ impl Earlier {
     fn cannot_start_over(&self) -> Error {
         let (job, mut message) = (&self.state.job, String::new());
         if let Fate::Replaced(Some(why)) = &self.fate {
-            message = format!("{why}, but ");
+            // What follows the reason is what another job would do.
+            message = format!("{}; ", why.rsplit_once("; ").map_or(&**why, |it| it.0));
         }
         message += &format!("job {job} is partitioned and cannot start over by itself");
         Error::new(Kind::Mismatch, message).with_hint(format!(

@@ -11,7 +11,7 @@ use crate::commands::server::Server;
 use crate::commands::session::cancel::forget;
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::{Session, is_published};
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::journal::{Flag, JobFolder, State};
 use crate::model::CollectionName;
@@ -26,8 +26,11 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     let identity = &state.spec.identity;
     let storage = storage_of(identity)?;
     if let Some(name) = ARCHIVE.of(state)? {
-        // A full disk must not prevent the deletion that frees it.
-        let _ = folder.update_state(|state| DISCARDED.set(state));
+        match folder.update_state(|state| DISCARDED.set(state)) {
+            Err(error) if error.kind() == Kind::Locked => return Err(error),
+            // A full disk must not prevent the deletion that frees it.
+            _ => {}
+        }
         Staging::of(&*storage, &name).discard()?;
         if storage.is_append_only() {
             catalog::abandon(&*storage, &name)?;
