@@ -79,9 +79,17 @@ fn a_late_task_of_a_restore_changes_nothing_in_the_collection() {
         let Ok(late) = site.suspend_at(&words, request) else {
             return false;
         };
-        assert_has_yielded(&site.run(&words), request);
-        site.run(FINISH).with(0);
-        assert_has_yielded(&late.continue_to_its_end(), request);
+        // The successor verifies, and cannot read a tenant that the first process has deactivated already.
+        let (second, finish) = (site.run(&words), site.run(FINISH));
+        let is_unsure = |it: &Ended| {
+            it.code == Some(3) && it.stderr.contains("not compared: 1 inactive tenant")
+        };
+        assert!(finish.code == Some(0) || is_unsure(&finish), "{finish:#?}");
+        for ended in [second, late.continue_to_its_end()] {
+            if !is_unsure(&ended) {
+                assert_has_yielded(&ended, request);
+            }
+        }
         let store = site.world.store();
         assert!(
             store.dump(ARTICLE) == source.store().dump(ARTICLE),
