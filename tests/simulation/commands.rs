@@ -207,7 +207,7 @@ impl<'a> Task<'a> {
         line.0
     }
 
-    /// What the operator types when so many shares are done.
+    /// What the operator types when this number of shares is done.
     pub fn next_line(&self, sites: &Sites, shares_done: u32) -> String {
         let (shares, id) = (self.step.shares, format!("--run-id day{}", self.day));
         match shares {

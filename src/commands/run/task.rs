@@ -37,7 +37,7 @@ pub(super) struct TaskOfJob<'a> {
     checkpoint: &'a Checkpoint,
 }
 
-/// The whole job, once no other process is in the way.
+/// The whole job, once no other process has to be waited for.
 enum Whole {
     /// It has come as far as was asked.
     Ready(Box<State>),
