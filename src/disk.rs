@@ -193,7 +193,7 @@ fn make_folders_with(
     for folder in missing.iter().rev() {
         match DirBuilder::new().mode(PRIVATE).create(folder) {
             // Another process created the folder at the same time.
-            Err(cause) if cause.kind() == ErrorKind::AlreadyExists && folder.is_dir() => {}
+            Err(cause) if cause.kind() == ErrorKind::AlreadyExists => check_folder(folder)?,
             outcome => outcome?,
         }
         if mode != PRIVATE {
@@ -201,7 +201,12 @@ fn make_folders_with(
         }
         sync(folder.parent().unwrap_or(Path::new("")))?;
     }
-    match path.is_dir() {
+    check_folder(path)
+}
+
+/// A folder that another process has removed again is `NotFound`, so that the caller can tell it from a file in its place.
+fn check_folder(path: &Path) -> io::Result<()> {
+    match fs::metadata(path)?.is_dir() {
         true => Ok(()),
         false => Err(ErrorKind::NotADirectory.into()),
     }
@@ -345,6 +350,14 @@ mod tests {
         assert_eq!(synced, [top.join("a"), top.join("a/b")]);
         let failed = make_folders_with(&top.join("e"), PRIVATE, |_| Err(ErrorKind::Other.into()));
         assert!(failed.is_err(), "an unsynced name was called durable");
+    }
+
+    #[test]
+    fn a_folder_that_another_process_removes_at_once_is_not_found() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a");
+        let removed = make_folders_with(&path, PRIVATE, |_| fs::remove_dir(&path));
+        assert_eq!(removed.unwrap_err().kind(), ErrorKind::NotFound);
     }
 
     #[test]

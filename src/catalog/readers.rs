@@ -21,8 +21,8 @@ use crate::storage::small_file::{read, rfc3339, to_bytes};
 /// How often a reader renews its file; much shorter than it is valid.
 const RENEWAL: Duration = Duration::from_hours(1);
 
-/// Of the tries to write a file while another reader removes its folder.
-const TRIES: u32 = 5;
+/// Of the tries to write a file while others remove its empty folder. A prune deletes several archives at a time.
+const TRIES: u32 = 100;
 
 /// How long a reader waits for a prune that may keep the archive.
 const PATIENCE: u32 = 20;

@@ -232,6 +232,23 @@ mod tests {
     }
 
     #[test]
+    fn announcements_are_written_while_others_remove_their_common_folder() {
+        let (_folder, storage) = destination();
+        std::thread::scope(|scope| {
+            for archive in ["a", "b", "c", "d"] {
+                let (storage, announcement) = (&*storage, Announcement::new(archive));
+                scope.spawn(move || {
+                    for _ in 0..150 {
+                        announcement.write(storage, Timestamp::now()).unwrap();
+                        announcement.withdraw(storage).unwrap();
+                    }
+                });
+            }
+        });
+        assert_eq!(names(&*storage), [".a.report.json", "a", "b"]);
+    }
+
+    #[test]
     fn a_full_disk_is_freed_of_archives_that_nobody_reads() {
         let (_folder, storage) = destination();
         let now = Timestamp::now();
