@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use elysiactl::commands::{clear, plan_clear};
 use elysiactl::error::Kind;
-use elysiactl::sandbox::{Fault, When};
-use elysiactl::weaviate::Transport;
+use elysiactl::model::CollectionName;
+use elysiactl::sandbox::{Activity, Fault, When};
+use elysiactl::weaviate::{Client, Role, ShardStatus, Transport};
 use support::{Fixture, clear_request};
 
 use crate::calls::{BATCHES, CALLS, PAGES, SEARCHES};
@@ -148,4 +149,31 @@ async fn a_clear_by_id_that_times_out_deletes_in_parts_even_after_a_resume() {
         assert_eq!(fixture.sandbox.store().count("Article"), 0);
         fixture.sandbox.stop().await;
     }
+}
+
+/// A cluster waits for the shards of inactive tenants.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_list_of_shards_is_replaced_by_one_for_each_active_tenant() {
+    let tenants = [
+        ("a", Activity::Hot),
+        ("b", Activity::Cold),
+        ("c", Activity::Hot),
+    ];
+    let fixture = Fixture::with_objects(3).tenants(&tenants).start().await;
+    let name = CollectionName::parse(support::COLLECTION).unwrap();
+    let client = Client::new(&fixture.connection(), Role::Source).unwrap();
+    client
+        .set_shards(&name, &["c".to_owned()], true)
+        .await
+        .unwrap();
+    let list = format!("/v1/schema/{name}/shards");
+    fixture.fault(("GET", &list), When::Nth(1..=1), Fault::Stall(None));
+    let shards = client.shard_states(&name).await.unwrap();
+    let found: Vec<_> = shards.iter().map(|it| (&*it.name, it.status)).collect();
+    let expected = [
+        ("a", ShardStatus::Ready),
+        ("b", ShardStatus::Inactive),
+        ("c", ShardStatus::ReadOnly),
+    ];
+    assert_eq!(found, expected);
 }

@@ -274,6 +274,7 @@ pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
     let listed: Vec<Value> = class
         .shards
         .iter()
+        .filter(|shard| call.tenant().is_empty() || call.tenant() == shard.name)
         .map(|shard| {
             if call.settings.is_node_away {
                 return json!({"name": shard.name, "per_node_status": {}, "vectorQueueSize": 0});

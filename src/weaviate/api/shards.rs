@@ -4,6 +4,8 @@
 //! it loads it: after a restart, and when a tenant is activated (1.40).
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -13,6 +15,7 @@ use serde_json::json;
 
 use crate::error::Result;
 use crate::model::CollectionName;
+use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::capabilities::Capability;
 use crate::weaviate::api::features::version_numbers;
 use crate::weaviate::http::client::Client;
@@ -20,8 +23,10 @@ use crate::weaviate::http::connection::Patience;
 
 const READ_ONLY: &str = "READONLY";
 const INDEXING: &str = "INDEXING";
-/// The number of shards that are changed in parallel.
+/// The number of shards that are changed or asked for in parallel.
 const AT_ONCE: usize = 8;
+/// A list of shards that takes longer may be waiting for inactive tenants.
+const LATE: Duration = Duration::from_secs(2);
 
 /// True if servers of this version report every object of a batch that a read-only shard refuses. Older ones report only
 /// the first one as failed, and the others as stored although they are not (1.27, 1.32).
@@ -91,8 +96,7 @@ impl From<Listed> for ShardState {
 impl Client {
     /// The shards of a collection, sorted by name. No tenant is activated.
     pub async fn shard_states(&self, name: &CollectionName) -> Result<Vec<ShardState>> {
-        let reply = self.get(&format!("schema/{name}/shards")).await?;
-        let listed: Vec<Listed> = self.parse("list shards", &reply)?;
+        let listed = self.listed_shards(name).await?;
         let mut shards: Vec<ShardState> = listed.into_iter().map(ShardState::from).collect();
         shards.sort_by(|one, two| one.name.cmp(&two.name));
         Ok(shards)
@@ -100,12 +104,53 @@ impl Client {
 
     /// True while a replica has vectors that are not in its index yet.
     pub(crate) async fn is_indexing(&self, name: &CollectionName) -> Result<bool> {
-        let reply = self.get(&format!("schema/{name}/shards")).await?;
-        let listed: Vec<Listed> = self.parse("list shards", &reply)?;
+        let listed = self.listed_shards(name).await?;
         Ok(listed.iter().any(|shard| {
             let nodes = shard.per_node_status.iter().flat_map(BTreeMap::values);
             nodes.chain(&shard.status).any(|status| status == INDEXING)
         }))
+    }
+
+    /// A node asks the others for the shard of each inactive tenant, and gives up after 7 seconds for each of them (1.40).
+    /// So if the list is late, only the active tenants are asked for, one by one.
+    async fn listed_shards(&self, name: &CollectionName) -> Result<Vec<Listed>> {
+        let of_tenants = async {
+            if !self.lists_shards_late.load(Ordering::Relaxed) {
+                tokio::time::sleep(LATE).await;
+            }
+            self.shards_of_tenants(name).await
+        };
+        tokio::select! {
+            biased;
+            all = self.list_shards(format!("schema/{name}/shards")) => all,
+            Ok(Some(listed)) = Box::pin(of_tenants) => {
+                self.lists_shards_late.store(true, Ordering::Relaxed);
+                Ok(listed)
+            }
+        }
+    }
+
+    /// `None` if all tenants are active.
+    async fn shards_of_tenants(&self, name: &CollectionName) -> Result<Option<Vec<Listed>>> {
+        let tenants = self.tenants(name).await?.into_iter();
+        let (active, inactive): (Vec<_>, Vec<_>) =
+            tenants.partition(|tenant| tenant.status == TenantStatus::Hot);
+        if inactive.is_empty() {
+            return Ok(None);
+        }
+        let path = |tenant: TenantState| format!("schema/{name}/shards?tenant={}", tenant.name);
+        let lists = stream::iter(active).map(|tenant| self.list_shards(path(tenant)));
+        let mut listed = lists.buffer_unordered(AT_ONCE).try_concat().await?;
+        listed.extend(inactive.into_iter().map(|tenant| Listed {
+            name: tenant.name,
+            status: None,
+            per_node_status: None,
+        }));
+        Ok(Some(listed))
+    }
+
+    async fn list_shards(&self, path: String) -> Result<Vec<Listed>> {
+        self.parse("list shards", &self.get(&path).await?)
     }
 
     /// Makes shards read-only, or ready again. Ignores shards that were deleted in the meantime.

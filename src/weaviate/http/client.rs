@@ -78,6 +78,8 @@ pub struct Client {
     pub(super) is_met: AtomicBool,
     pub(in crate::weaviate) count_methods: CountMethods,
     pub(in crate::weaviate) missing: MissingReplicas,
+    /// True once the server has kept a list of shards waiting for inactive tenants.
+    pub(in crate::weaviate) lists_shards_late: AtomicBool,
     replicas: Replicas,
     /// A client for the address of each node, if they were given.
     pub(in crate::weaviate) nodes: Vec<Client>,
@@ -123,6 +125,7 @@ impl Client {
             is_grpc_tried: AtomicBool::new(false),
             count_methods: CountMethods::default(),
             missing: MissingReplicas::default(),
+            lists_shards_late: AtomicBool::new(false),
             replicas: Replicas::default(),
             nodes: Vec::new(),
             replicated: ReplicatedCollections::default(),
