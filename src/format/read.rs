@@ -265,7 +265,7 @@ impl<R: std::io::Read> LineSplitter<R> {
             let line = trim_commas(&self.buffer[range.clone()]);
             if !line.is_empty() {
                 // Trimmed twice, because the borrow checker does not accept returning the first borrow from the loop.
-                return std::str::from_utf8(trim_commas(&self.buffer[range]))
+                return simdutf8::basic::from_utf8(trim_commas(&self.buffer[range]))
                     .map(Some)
                     .map_err(|cause| damaged("a line is not UTF-8").with_cause(cause));
             }

@@ -153,29 +153,53 @@ fn decode_row(text: &str, out: &mut Vec<u8>) -> Result<()> {
     if numbers.trim().is_empty() {
         return Ok(());
     }
-    for number in numbers.split(',') {
-        out.extend_from_slice(&parse_f32(number.trim_matches(is_space))?.to_le_bytes());
+    let mut rest = numbers.as_bytes();
+    loop {
+        rest = without_spaces(rest);
+        let start = numbers.len() - rest.len();
+        let refused = || not_a_number(numbers.get(start..).unwrap_or_default());
+        let (number, length) = leading_number(rest).ok_or_else(refused)?;
+        out.extend_from_slice(&number.to_le_bytes());
+        match without_spaces(&rest[length..]) {
+            [] => return Ok(()),
+            [b',', more @ ..] => rest = more,
+            _ => return Err(refused()),
+        }
     }
-    Ok(())
+}
+
+fn without_spaces(mut text: &[u8]) -> &[u8] {
+    while let [b' ' | b'\n' | b'\t' | b'\r', rest @ ..] = text {
+        text = rest;
+    }
+    text
+}
+
+/// The finite number at the start of `text`, and its length.
+fn leading_number(text: &[u8]) -> Option<(f32, usize)> {
+    let (number, length) = fast_float2::parse_partial::<f32, _>(text).ok()?;
+    (is_decimal(text.get(..length)?) && number.is_finite()).then_some((number, length))
+}
+
+/// The parser also takes `inf`, `nan`, `+1`, `.5` and `1.`, which are not JSON numbers.
+fn is_decimal(number: &[u8]) -> bool {
+    matches!(number.first(), Some(b'-' | b'0'..=b'9'))
+        && number.last().is_some_and(u8::is_ascii_digit)
 }
 
 fn is_space(letter: char) -> bool {
     matches!(letter, ' ' | '\n' | '\t' | '\r')
 }
 
-fn parse_f32(text: &str) -> Result<f32> {
-    let is_number = text.ends_with(|last: char| last.is_ascii_digit())
-        && text.starts_with(|first: char| first == '-' || first.is_ascii_digit())
-        // Rust also parses `inf` and `nan`, which are not JSON numbers.
-        && !text.contains(|letter: char| letter.is_ascii_alphabetic() && !matches!(letter, 'e' | 'E'));
-    match text.parse::<f32>() {
-        Ok(number) if is_number && number.is_finite() => Ok(number),
-        Ok(_) if is_number => Err(damaged(format!(
-            "`{}` is too large for a vector of f32",
-            beginning(text)
-        ))),
-        _ => Err(damaged(format!("`{}` is not a number", beginning(text)))),
-    }
+/// The error for the first element of `rest`.
+fn not_a_number(rest: &str) -> Error {
+    let text = rest.split(',').next().unwrap_or(rest);
+    let text = text.trim_matches(is_space);
+    let why = match is_decimal(text.as_bytes()) && text.parse::<f32>().is_ok() {
+        true => "is too large for a vector of f32",
+        false => "is not a number",
+    };
+    damaged(format!("`{}` {why}", beginning(text)))
 }
 
 /// The first 40 characters, enough to find the text in a file.
