@@ -22,6 +22,7 @@ use crate::model::{Definition, Tenant};
 use crate::pipe::tenant_for_all;
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
+use crate::sync::Mutex;
 
 /// A finished archive. Cheap to clone.
 #[derive(Clone)]
@@ -47,6 +48,8 @@ pub(crate) struct Opened {
     foreign: Option<Foreign>,
     /// The tenant in which the objects of an archive without tenants appear.
     pub(crate) tenant_for_all: Option<Tenant>,
+    /// The units that a source has read to their end, and found as the table of contents describes them.
+    pub(super) read_whole: Mutex<BTreeSet<u64>>,
 }
 
 impl Opened {
@@ -245,6 +248,7 @@ impl Archive {
                 doubt: found.doubt,
                 foreign: found.foreign,
                 tenant_for_all: None,
+                read_whole: Mutex::default(),
             })
         });
         opened

@@ -2,11 +2,13 @@
 //! checksums.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
 
 use super::open::Archive;
-use super::trailer::{Frame, Hex, KeyText, Trailer};
+use super::trailer::{Frame, Hex, Trailer};
 use crate::archive::ends::unit::Unit;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::format::{Digest, Digester, Shape, Tallies};
 use crate::job::TenantTally;
 use crate::pipe::{Budget, Selection};
@@ -38,7 +40,11 @@ pub fn verify(path: &Path) -> Result<Verdict> {
 
 const UNDECRYPTED: &str = "every stored byte was checked, but decryption was not tried; pass --decrypt-with FILE for that";
 
-const BUDGET: Budget = Budget::of(1000, 4 << 20);
+/// Small enough to stay in the cache of a core.
+const BUDGET: Budget = Budget::of(1000, 512 << 10);
+
+/// Each thread holds a unit in memory.
+const MOST_THREADS: u64 = 6;
 
 impl Archive {
     /// Reads the whole archive; see [`verify`].
@@ -47,18 +53,70 @@ impl Archive {
         if !self.is_readable() {
             return self.verify_unread();
         }
-        let mut digester = Digester::new(Shape::of(self.definition())?);
-        let mut passed = 0;
-        for index in 0..self.0.units.count() {
-            passed += self
-                .read_unit(index, &mut digester)
-                .map_err(|error| self.0.blame(error, index))?;
-        }
-        let tallies = digester.take();
+        let (tallies, passed) = self.read_in_parallel()?;
         if let Some(trailer) = self.trailer() {
             check_tallies(trailer, &tallies)?;
         }
         Ok(self.verdict(tallies, passed))
+    }
+
+    /// Like [`Archive::verify`] after a comparison, which has found `tenants` in it. The units that it has read are not
+    /// decoded again if the result agrees with the archive's own digests.
+    pub(crate) fn verify_after(&self, tenants: &[TenantTally]) -> Result<()> {
+        let read = self.0.read_whole.lock().clone();
+        let others = (0..self.0.units.count()).filter(|index| !read.contains(index));
+        let (mut tallies, _) = self.read_units(others, &AtomicU64::new(u64::MAX))?;
+        tallies.merge(tenants);
+        match self.trailer() {
+            Some(trailer) if check_tallies(trailer, &tallies).is_ok() => self.check_files(),
+            _ => self.verify().map(drop),
+        }
+    }
+
+    /// Reads all units, a range of them on each core. Returns their tallies and the number of objects that belong to
+    /// other collections, or the error of the first damaged unit.
+    fn read_in_parallel(&self) -> Result<(Tallies, u64)> {
+        let units = self.0.units.count();
+        let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
+        // A file of another program may be a single stream.
+        let threads = match self.is_ours() {
+            true => cores.min(MOST_THREADS).min(units).max(1),
+            false => 1,
+        };
+        let damaged = &AtomicU64::new(u64::MAX);
+        let read = |at: u64| {
+            let range = units * at / threads..units * (at + 1) / threads;
+            self.read_units(range, damaged)
+        };
+        thread::scope(|scope| {
+            let start = |at| thread::Builder::new().spawn_scoped(scope, move || read(at));
+            let others: std::io::Result<Vec<_>> = (1..threads).map(start).collect();
+            let others = others.doing(|| "cannot start a thread".to_owned())?;
+            let (mut tallies, mut passed) = read(0)?;
+            for other in others {
+                let joined = other.join();
+                let more = joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+                tallies.merge(more.0.list());
+                passed += more.1;
+            }
+            Ok((tallies, passed))
+        })
+    }
+
+    /// Stops early if another thread has found an earlier unit `damaged`; then that error is the result.
+    fn read_units(
+        &self,
+        units: impl Iterator<Item = u64>,
+        damaged: &AtomicU64,
+    ) -> Result<(Tallies, u64)> {
+        let (mut digester, mut passed) = (Digester::new(Shape::of(self.definition())?), 0);
+        for index in units.take_while(|index| *index < damaged.load(Ordering::Relaxed)) {
+            passed += self.read_unit(index, &mut digester).map_err(|error| {
+                damaged.fetch_min(index, Ordering::Relaxed);
+                self.0.blame(error, index)
+            })?;
+        }
+        Ok((digester.take(), passed))
     }
 
     /// Checks the files of version 2.0 that no unit reads: all of them if only the envelope is open.
@@ -131,24 +189,18 @@ impl Archive {
     /// Reads a whole unit; returns the number of objects that belong to other collections.
     fn read_unit(&self, index: u64, digester: &mut Digester) -> Result<u64> {
         let mut unit = Unit::open(&*self.0.units, index, 0)?;
-        let (mut first, mut last, mut passed) = (None, None, 0);
+        let mut passed = 0;
         loop {
             let taken = unit.take(BUDGET)?;
             taken.objects.walk(digester)?;
             passed += taken.unreadable.len() as u64;
-            first = first.or_else(|| taken.keys.first().cloned().map(KeyText));
-            last = taken.keys.last().cloned().map(KeyText).or(last);
             if unit.is_over() {
                 break;
             }
         }
         let frame = self.0.frame(index);
-        match frame.is_none_or(|frame| (&first, &last) == (&frame.first, &frame.last)) {
-            true => Ok(passed),
-            false => Err(differs(
-                "its ids differ from the table of contents".to_owned(),
-            )),
-        }
+        frame.map_or(Ok(()), |frame| unit.check_span(frame))?;
+        Ok(passed)
     }
 }
 

@@ -61,7 +61,7 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
 
     /// For one of `count` readers of the same source: together their first pages are as large as that of a single
     /// reader.
-    fn one_of(mut self, count: usize, number: LaneId) -> Self {
+    pub fn one_of(mut self, count: usize, number: LaneId) -> Self {
         let share = u32::try_from(count).unwrap_or(u32::MAX).max(1);
         self.objects = (self.objects / share).max(1);
         self.number = number;

@@ -70,6 +70,14 @@ impl Bounds {
         starts.zip(ends).map(range).collect()
     }
 
+    /// True if the key lies within these bounds.
+    pub(crate) fn has(&self, key: &Key) -> bool {
+        let Bounds::Keys { after, until } = self else {
+            return true;
+        };
+        after.as_ref().is_none_or(|it| it < key) && until.as_ref().is_none_or(|it| key <= it)
+    }
+
     /// False if no key of this tenant can lie within these bounds.
     pub(crate) fn touches(&self, tenant: &Tenant) -> bool {
         let Bounds::Keys { after, until } = self else {

@@ -120,6 +120,10 @@ impl ArchiveSource {
         };
         if !unit.is_over() {
             self.open.lock().insert(lane.id, unit);
+        } else if let Some(frame) = self.archive.frame(at.0)
+            && unit.check_span(frame).is_ok()
+        {
+            self.archive.read_whole.lock().insert(at.0);
         }
         let page = page(taken, end, end.0 >= to);
         self.selection.of(match &self.archive.tenant_for_all {

@@ -1,8 +1,10 @@
 //! Reads a unit, and checks that it has as many objects as the archive says.
 
 use crate::archive::layout::{Taken, UnitReader, Units};
+use crate::archive::trailer::Frame;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::model::Key;
 use crate::pipe::Budget;
 
 pub(in crate::archive) struct Unit {
@@ -10,6 +12,8 @@ pub(in crate::archive) struct Unit {
     ordinal: u64,
     count: u64,
     reader: Box<dyn UnitReader>,
+    /// The first and the last key that were taken.
+    span: Option<(Key, Key)>,
 }
 
 impl Unit {
@@ -30,6 +34,7 @@ impl Unit {
             ordinal,
             count,
             reader,
+            span: None,
         })
     }
 
@@ -53,7 +58,24 @@ impl Unit {
         if self.is_over() {
             self.reader.take(Budget::of(1, 1)).and_then(none_left)?;
         }
+        if let Some((first, last)) = taken.keys.first().zip(taken.keys.last()) {
+            let first = self.span.take().map_or_else(|| first.clone(), |it| it.0);
+            self.span = Some((first, last.clone()));
+        }
         Ok(taken)
+    }
+
+    /// After the whole unit was taken: checks its first and last key against its entry in the table of contents.
+    pub fn check_span(&self, frame: &Frame) -> Result<()> {
+        let found = self.span.as_ref().map(|(first, last)| (first, last));
+        let said = [&frame.first, &frame.last].map(|key| key.as_ref().map(|key| &key.0));
+        match found.unzip() == said.into() {
+            true => Ok(()),
+            false => Err(Error::new(
+                Kind::Difference,
+                "its ids differ from the table of contents",
+            )),
+        }
     }
 
     pub fn is_over(&self) -> bool {

@@ -21,6 +21,25 @@ fn noisy(number: u64) -> Object {
     object
 }
 
+#[test]
+fn a_comparison_replaces_the_check_only_of_the_units_that_it_has_read() {
+    let (files, name) = sample(Format::Jsonl, Codec::Zstd, 20);
+    let open = |files: &Files| Archive::open_in(Arc::new(Memory::of(files.clone())), &name);
+    let tenants = open(&files).unwrap().verify().unwrap().tenants;
+    let compared = open(&files).unwrap();
+    read_all(&compared, BUDGET).unwrap();
+    // A comparison may have left objects out; then they are all read again.
+    for found in [&tenants[..], &[]] {
+        compared.verify_after(found).unwrap();
+    }
+    for part in files.keys().filter(|key| key.ends_with(".zst")) {
+        let mut damaged = files.clone();
+        damaged.get_mut(part).unwrap()[20] ^= 1;
+        let error = open(&damaged).unwrap().verify_after(&tenants).unwrap_err();
+        assert_eq!(error.kind(), Kind::Difference, "{part}");
+    }
+}
+
 /// The files of an archive in memory, and its name.
 fn sample(format: Format, codec: Codec, count: u64) -> (Files, String) {
     let memory = Memory::default();

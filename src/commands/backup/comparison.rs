@@ -9,6 +9,7 @@ use crate::commands::backup::facts::BackupFacts;
 use crate::commands::backup::job::Backup;
 use crate::commands::diff::{Comparison, SinceBackup, another_life, verify_backup};
 use crate::commands::identity::{Doubt, Same};
+use crate::commands::session::apart;
 use crate::commands::tenants::activation::TenantsToActivate;
 use crate::commands::verify::stage;
 use crate::commands::verify::stage::Verification;
@@ -16,6 +17,9 @@ use crate::commands::{obligations, reconcile};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Verdict};
+
+/// An undamaged archive, and its comparison with the collection if its objects can be read.
+type ReadBack = (Archive, Option<Result<Comparison>>);
 
 impl Backup<'_> {
     pub(super) async fn verify(&self, job: &Job, facts: &BackupFacts) -> Result<Verification> {
@@ -33,7 +37,7 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
-        let archive = match self.read_back(facts).await {
+        let (archive, compared) = match self.read_back(facts).await {
             Err(error) if is_damage(&error) => return Ok(damaged(&error)),
             Err(error)
                 if error.kind() == Kind::Unauthorised && self.lineage.recipients.is_some() =>
@@ -41,13 +45,13 @@ impl Backup<'_> {
                 let sentence = not_compared(error).to_string();
                 return Ok(Verification::finding(Verdict::Incomplete, sentence));
             }
-            archive => archive?,
+            read => read?,
         };
         if archive.is_encrypted() && archive.is_readable() {
             self.folder.update_state(|state| DECRYPTED.set(state))?;
         }
-        let made = if archive.is_readable() {
-            stage::make(self.session, &self.folder, self.compare(archive)).await
+        let made = if let Some(compared) = compared {
+            stage::make(self.session, &self.folder, std::future::ready(compared)).await
         } else {
             let comparison = async {
                 let since = self.since().await?;
@@ -67,20 +71,26 @@ impl Backup<'_> {
         })
     }
 
-    /// Reads every byte of the archive.
-    async fn read_back(&self, facts: &BackupFacts) -> Result<Archive> {
+    /// Reads every byte of the archive. If its objects can be read, they are compared with the collection meanwhile.
+    /// Damage is the error, whatever became of the comparison.
+    async fn read_back(&self, facts: &BackupFacts) -> Result<ReadBack> {
         let (storage, name) = (self.storage.clone(), facts.created()?.archive.clone());
-        let reading = tokio::task::spawn_blocking(move || {
-            let archive = Archive::open_to_check_in(&storage, &name)?;
-            archive.verify()?;
-            Ok(archive)
-        });
         let read = async {
-            reading.await.map_err(|cause| {
-                Error::new(Kind::Failed, "the archive cannot be read back").with_cause(cause)
-            })?
+            let archive = apart(move || Archive::open_to_check_in(&storage, &name)).await?;
+            let compared = match archive.is_readable() {
+                true => Some(self.compare(archive.clone()).await),
+                false => None,
+            };
+            apart(move || {
+                match &compared {
+                    Some(Ok(found)) => archive.verify_after(&found.one.tenants)?,
+                    _ => drop(archive.verify()?),
+                }
+                Ok((archive, compared))
+            })
+            .await
         };
-        self.session.stop.cuts_short(read).await
+        self.session.stop.cuts_short(Box::pin(read)).await
     }
 
     /// What explains differences.

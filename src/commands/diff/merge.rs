@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::reading::{HashedPage, Reading, Stop};
 use crate::archive::Selection;
@@ -117,13 +118,28 @@ impl KeyStream for Side {
     }
 }
 
-/// A running merge.
-pub(super) struct Merge<'a> {
-    pub sides: KeyMerge<Side, Side>,
-    pub judge: &'a dyn Judge,
+/// The progress of all merges of a comparison.
+pub(super) struct Progress<'a> {
     pub reporter: &'a dyn Reporter,
     /// The expected number of objects at the larger end, if known.
     pub total: Option<u64>,
+    /// The objects that were read at each end.
+    pub read: [AtomicU64; 2],
+}
+
+impl Progress<'_> {
+    fn report(&self) {
+        let [one, two] = self.read.each_ref().map(|it| it.load(Ordering::Relaxed));
+        let (objects, total) = (one.max(two), self.total);
+        self.reporter.event(&Event::Compared { objects, total });
+    }
+}
+
+/// A running merge of one range of keys.
+pub(super) struct Merge<'a> {
+    pub sides: KeyMerge<Side, Side>,
+    pub judge: &'a dyn Judge,
+    progress: &'a Progress<'a>,
     /// The maximum number of differences that are listed.
     pub limit: usize,
     pub selection: Selection,
@@ -134,12 +150,11 @@ pub(super) struct Merge<'a> {
 }
 
 impl<'a> Merge<'a> {
-    pub fn new(one: Side, two: Side, judge: &'a dyn Judge, reporter: &'a dyn Reporter) -> Self {
+    pub fn new(one: Side, two: Side, judge: &'a dyn Judge, progress: &'a Progress<'a>) -> Self {
         Merge {
             sides: KeyMerge::new(one, two),
             judge,
-            reporter,
-            total: None,
+            progress,
             limit: 0,
             selection: Selection::default(),
             counts: Counts::default(),
@@ -150,6 +165,7 @@ impl<'a> Merge<'a> {
 
     /// Reads both ends completely.
     pub async fn run(&mut self) -> Result<(), Stop> {
+        let mut reported = [0; 2];
         while let Some((key, pair)) = self.sides.next().await? {
             let is_page_over = match &pair {
                 Pair::First(object) | Pair::Second(object) => object.is_last_of_page,
@@ -160,10 +176,12 @@ impl<'a> Merge<'a> {
                 // The page is dropped with the next object.
                 self.explain()?;
                 let (one, two) = self.sides.streams();
-                self.reporter.event(&Event::Compared {
-                    objects: one.tallies.count().max(two.tallies.count()),
-                    total: self.total,
-                });
+                let read = [one.tallies.count(), two.tallies.count()];
+                for (end, sum) in self.progress.read.iter().enumerate() {
+                    sum.fetch_add(read[end] - reported[end], Ordering::Relaxed);
+                }
+                reported = read;
+                self.progress.report();
             }
         }
         Ok(())
@@ -258,7 +276,7 @@ mod tests {
     use super::super::reading::Feed;
     use super::*;
     use crate::event::Silent;
-    use crate::job::Cursor;
+    use crate::job::{Bounds, Cursor};
     use crate::model::{Definition, ObjectId};
     use crate::pipe::{Page, Visit, Walk};
 
@@ -321,7 +339,8 @@ mod tests {
             })
         };
         let scope = Scope::default();
-        let reading = Reading::begin(Feed::Scripted(Box::new(next)), shape.clone(), &scope);
+        let feed = Feed::Scripted(Box::new(next));
+        let reading = Reading::begin(feed, &Bounds::ALL_KEYS, shape.clone(), &scope);
         Side::new(reading, shape)
     }
 
@@ -329,7 +348,12 @@ mod tests {
     async fn only_two_pages_of_each_side_are_in_memory() {
         let held = Arc::new(Held::default());
         let (one, two) = (side(1, &held), side(3, &held));
-        let mut merge = Merge::new(one, two, &Everything, &Silent);
+        let progress = Progress {
+            reporter: &Silent,
+            total: None,
+            read: Default::default(),
+        };
+        let mut merge = Merge::new(one, two, &Everything, &progress);
         merge.limit = 5;
         assert!(merge.run().await.is_ok());
         // Every third object of the first end is also in the second one, up to the end of the first.

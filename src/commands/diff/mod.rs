@@ -1,8 +1,8 @@
 //! `col diff`: compares every object of two ends, each a collection or an archive. Also verifies backups and restores.
 //!
 //! Both ends are read completely in the order of (tenant, id) and merged. Nothing is written, no tenant is activated
-//! and there is no journal: an interrupted comparison starts over. Memory holds two pages of each end (a few smaller
-//! ones if tenants are read in parallel) and the differences that are shown.
+//! and there is no journal: an interrupted comparison starts over. An archive and a collection are compared in up to
+//! four ranges of keys at the same time. Memory holds two pages of each end and range, and the differences that are shown.
 
 mod copied;
 mod definition;
@@ -19,13 +19,16 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use futures_util::future::try_join_all;
+
 use super::backups::reading::ArchivesInUse;
 use super::session::Session;
 use crate::archive::{Archive, Assurance, Selection};
 use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
-use crate::format::Shape;
+use crate::format::{Shape, Tallies};
+use crate::job::Bounds;
 use crate::model::{Key, Renames, Times};
 use crate::pipe::Budget;
 use crate::weaviate::Replicas;
@@ -41,8 +44,8 @@ pub(super) use live::{
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
 
 use end::{Scope, Seen};
-use merge::{Judge, Judgement, Merge, Side};
-use reading::{Reading, Stop};
+use merge::{Judge, Judgement, Merge, Progress, Side};
+use reading::{Feed, Reading, Stop};
 
 /// Two pages of each end are in memory.
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
@@ -295,33 +298,50 @@ impl Ends {
         found: &mut Comparison,
         unsorted: bool,
     ) -> Result<(), Stop> {
+        let ranges = match unsorted {
+            true => vec![Bounds::ALL_KEYS],
+            false => self.one.ranges_with(&self.two, &session.tuning),
+        };
         let shape = Shape::stored(&self.one.definition, self.names.clone())?;
-        let one = self.side(session, &self.one, shape, unsorted).await?;
+        let ones = self.one.feeds(session, &self.scope, &ranges, unsorted);
+        let ones = self.sides(ones.await?, &ranges, &shape);
         let shape = Shape::stored(&self.two.definition, Renames::default())?;
-        let two = self.side(session, &self.two, shape, unsorted).await?;
-        let mut merge = Merge::new(one, two, judge, &*session.reporter);
-        merge.total = self.one.total.max(self.two.total);
-        merge.limit = limit.saturating_sub(found.shown.len());
-        merge.selection = self.scope.selection.clone();
-        merge.run().await?;
-        let (one, two) = merge.sides.streams();
-        found.one = EndTally::of(self.one.title.clone(), &one.tallies);
-        found.two = EndTally::of(self.two.title.clone(), &two.tallies);
-        found.counts.add_objects(merge.counts);
-        found.shown.extend(merge.shown);
+        let twos = self.two.feeds(session, &self.scope, &ranges, unsorted);
+        let twos = self.sides(twos.await?, &ranges, &shape);
+        let progress = Progress {
+            reporter: &*session.reporter,
+            total: self.one.total.max(self.two.total),
+            read: Default::default(),
+        };
+        let limit = limit.saturating_sub(found.shown.len());
+        let mut merges = Vec::new();
+        for (one, two) in ones.into_iter().zip(twos) {
+            let mut merge = Merge::new(one, two, judge, &progress);
+            merge.limit = limit;
+            merge.selection = self.scope.selection.clone();
+            merges.push(merge);
+        }
+        try_join_all(merges.iter_mut().map(Merge::run)).await?;
+        let (mut ones, mut twos, mut shown) = (Tallies::default(), Tallies::default(), Vec::new());
+        for merge in merges {
+            let (one, two) = merge.sides.streams();
+            ones.merge(one.tallies.list());
+            twos.merge(two.tallies.list());
+            found.counts.add_objects(merge.counts);
+            shown.extend(merge.shown);
+        }
+        found.one = EndTally::of(self.one.title.clone(), &ones);
+        found.two = EndTally::of(self.two.title.clone(), &twos);
+        found.shown.extend(shown.into_iter().take(limit));
         Ok(())
     }
 
-    async fn side(
-        &self,
-        session: &Session,
-        seen: &Seen,
-        shape: Arc<Shape>,
-        unsorted: bool,
-    ) -> Result<Side> {
-        let feed = seen.feed(session, &self.scope, unsorted).await?;
-        let reading = Reading::begin(feed, shape.clone(), &self.scope);
-        Ok(Side::new(reading, shape))
+    fn sides(&self, feeds: Vec<Feed>, ranges: &[Bounds], shape: &Arc<Shape>) -> Vec<Side> {
+        let side = |(feed, range)| {
+            let reading = Reading::begin(feed, range, shape.clone(), &self.scope);
+            Side::new(reading, shape.clone())
+        };
+        feeds.into_iter().zip(ranges).map(side).collect()
     }
 }
 

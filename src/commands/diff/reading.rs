@@ -15,6 +15,7 @@ use crate::archive::ArchiveSource;
 use crate::commands::tenants::activation::ActivatingSource;
 use crate::error::{Error, Kind, Result};
 use crate::format::{Digester, Shape, Tallies};
+use crate::job::Bounds;
 use crate::model::{Key, Times};
 use crate::pipe::{Page, Vector, Visit, Walk};
 use crate::weaviate::CollectionSource;
@@ -96,10 +97,12 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    pub fn begin(feed: Feed, shape: Arc<Shape>, scope: &Scope) -> Self {
+    /// All keys of `feed` must lie in `range`.
+    pub fn begin(feed: Feed, range: &Bounds, shape: Arc<Shape>, scope: &Scope) -> Self {
         let (sender, pages) = mpsc::channel(1);
         let reader = Reader {
             feed,
+            range: range.clone(),
             hashing: Hashing::new(shape, scope.clone()),
             last: None,
         };
@@ -123,6 +126,7 @@ impl Reading {
 
 struct Reader {
     feed: Feed,
+    range: Bounds,
     hashing: Hashing,
     last: Option<Key>,
 }
@@ -170,7 +174,7 @@ impl Reader {
                 Some(last) => entry.key > *last || (may_repeat && entry.key == *last),
                 None => true,
             };
-            if !is_ordered {
+            if !is_ordered || !self.range.has(&entry.key) {
                 return Err(self.feed.out_of_order(&entry.key));
             }
             self.last = Some(entry.key.clone());

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use look::{look_archived, look_live};
-use ranges::ranges_of;
+use ranges::{Span, even_ranges, ranges_of, spans_in_order};
 
 use crate::archive::{Archive, Assurance};
 use crate::commands::assurance::{ReplicaCheck, warn_of_unproven};
@@ -25,8 +25,8 @@ use crate::commands::session::Session;
 use crate::commands::tenants::activation::{ActivatingSource, TenantsToActivate};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::Bounds;
-use crate::model::{CollectionName, Definition, Key, Tenant};
+use crate::job::{Bounds, Tuning};
+use crate::model::{CollectionName, Definition, Tenant};
 use crate::pipe::{Budget, Selection, Source as _};
 use crate::retry::Policy;
 use crate::weaviate::{
@@ -34,8 +34,13 @@ use crate::weaviate::{
 };
 pub(super) use scope::Scope;
 
-/// When tenants are read in parallel, up to six pages are in memory and four more may be in transit.
+/// For tenants and ranges that are read in parallel.
 const SMALLER_PAGE: Budget = Budget::of(1_000, 2 << 20);
+
+/// An archive costs no request for a page, and a small one stays in the cache of a core.
+const ARCHIVED_PAGE: Budget = Budget::of(1_000, 512 << 10);
+
+const READ: &str = "read a page";
 
 /// One end of a comparison.
 #[derive(Clone, Debug)]
@@ -227,34 +232,60 @@ impl Seen {
         }
     }
 
-    /// The objects in the order of their keys. An archive known to be `unsorted` is sorted first.
-    pub async fn feed(&self, session: &Session, scope: &Scope, unsorted: bool) -> Result<Feed> {
+    /// The ranges of keys in which this end and another are compared at the same time. Only an archive knows where to cut
+    /// them, and only a collection can start at any key.
+    pub fn ranges_with(&self, other: &Seen, tuning: &Tuning) -> Vec<Bounds> {
+        let spans = match (&self.holds, &other.holds) {
+            (Holds::Archived(archive), Holds::Live(live))
+            | (Holds::Live(live), Holds::Archived(archive))
+                if live.to_activate.is_none() && live.tenant_for_all.is_none() =>
+            {
+                spans_in_order(archive)
+            }
+            _ => None,
+        };
+        even_ranges(&spans.unwrap_or_default(), tuning)
+    }
+
+    /// The objects of each range in the order of their keys. An archive known to be `unsorted` is sorted first, and has a
+    /// single range.
+    pub async fn feeds(
+        &self,
+        session: &Session,
+        scope: &Scope,
+        ranges: &[Bounds],
+        unsorted: bool,
+    ) -> Result<Vec<Feed>> {
         let policy = session.context().policy;
+        let selection = self.selection_within(&scope.selection);
         match &self.holds {
             Holds::Live(live) => {
                 let selection = Selection {
                     tenants: None,
-                    ..self.selection_within(&scope.selection)
+                    ..selection
                 };
-                let feed = live.feed(scope, selection, &policy).await;
+                let feeds = live.feeds(scope, selection, ranges, &policy).await;
                 lookup::warn_of_slow_counts(session, &live.client);
-                feed
+                feeds
             }
             Holds::Archived(archive) => {
-                let selection = self.selection_within(&scope.selection);
-                let source = archive.source().only(selection);
-                let source = Arc::new(source);
-                let order = (!unsorted).then(|| lanes_in_order(archive)).flatten();
-                let bounds = order.clone().unwrap_or_else(|| source.lanes());
-                let pages = Pages::of(&policy, "read a page", source, bounds, PAGE);
-                match order {
-                    Some(_) => Ok(Feed::Archived(pages)),
-                    None => {
-                        let doing = format!("sort the objects of {}", self.title);
-                        session.reporter.event(&Event::Stage { doing: &doing });
-                        sort::sorted(pages, &session.state).await.map(Feed::Sorted)
-                    }
-                }
+                let source = Arc::new(archive.source().only(selection));
+                let pages = |lanes| Pages::of(&policy, READ, source.clone(), lanes, ARCHIVED_PAGE);
+                let Some(spans) = spans_in_order(archive).filter(|_| !unsorted) else {
+                    let doing = format!("sort the objects of {}", self.title);
+                    session.reporter.event(&Event::Stage { doing: &doing });
+                    let sorted = sort::sorted(pages(source.lanes()), &session.state).await?;
+                    return Ok(vec![Feed::Sorted(sorted)]);
+                };
+                let lane = |span: &Span<'_>| Bounds::Frames {
+                    from: span.unit,
+                    to: span.unit + 1,
+                };
+                let feed = |(range, number): (&Bounds, _)| {
+                    let within = spans.iter().filter(|span| range.has(span.last));
+                    Feed::Archived(pages(within.map(lane).collect()).one_of(1, number))
+                };
+                Ok(ranges.iter().zip(0..).map(feed).collect())
             }
         }
     }
@@ -280,7 +311,13 @@ impl Seen {
 }
 
 impl Live {
-    async fn feed(&self, scope: &Scope, selection: Selection, policy: &Policy) -> Result<Feed> {
+    async fn feeds(
+        &self,
+        scope: &Scope,
+        selection: Selection,
+        ranges: &[Bounds],
+        policy: &Policy,
+    ) -> Result<Vec<Feed>> {
         let inactive: BTreeSet<Tenant> = match &self.to_activate {
             Some(to_activate) => in_scope(&to_activate.tenants, scope).collect(),
             None => BTreeSet::new(),
@@ -288,28 +325,31 @@ impl Live {
         let active: Vec<Tenant> = in_scope(&self.tenants, scope).collect();
         let all = active.iter().chain(&inactive).cloned().collect();
         let counts = self.count(policy, &active).await?;
-        let ranges = ranges_of(&counts);
+        let of_tenants = ranges_of(&counts);
         let source = self.source(scope, all, counts).only(selection);
-        let (doing, bounds) = ("read a page", vec![Bounds::ALL_KEYS]);
         let Some(to_activate) = self.to_activate.as_ref().filter(|_| !inactive.is_empty()) else {
             let source = Arc::new(source);
-            return Ok(match ranges.len() {
-                0 | 1 => Feed::Live(Pages::of(policy, doing, source, bounds, PAGE)),
-                _ => Feed::Tenants(ParallelPages::of(
-                    policy,
-                    doing,
-                    &source,
-                    ranges,
-                    SMALLER_PAGE,
-                )),
-            });
+            if ranges.len() == 1 && of_tenants.len() > 1 {
+                let pages = ParallelPages::of(policy, READ, &source, of_tenants, SMALLER_PAGE);
+                return Ok(vec![Feed::Tenants(pages)]);
+            }
+            let most = if ranges.len() == 1 {
+                PAGE
+            } else {
+                SMALLER_PAGE
+            };
+            let feed = |(range, number): (&Bounds, _)| {
+                let pages = Pages::of(policy, READ, source.clone(), vec![range.clone()], most);
+                Feed::Live(pages.one_of(ranges.len(), number))
+            };
+            return Ok(ranges.iter().zip(0..).map(feed).collect());
         };
         let (client, folder) = (self.client.clone(), to_activate.folder.clone());
         let all: Vec<Tenant> = active.into_iter().chain(inactive.iter().cloned()).collect();
         let source =
             ActivatingSource::new(source, client, folder, self.name.clone(), &all, &inactive);
-        let pages = Pages::of(policy, doing, Arc::new(source), bounds, PAGE);
-        Ok(Feed::Activated(pages))
+        let pages = Pages::of(policy, READ, Arc::new(source), ranges.to_vec(), PAGE);
+        Ok(vec![Feed::Activated(pages)])
     }
 
     /// Counts the tenants. One request counts a hundred of them, and a known count saves a request when a tenant is
@@ -348,26 +388,4 @@ fn in_scope<'a>(
         .into_iter()
         .filter(|tenant| scope.objects && scope.has(tenant));
     tenants.cloned()
-}
-
-/// One lane per frame in the order of keys. `None` if frames overlap or have no keys, as in a document that was edited
-/// or written by another program.
-fn lanes_in_order(archive: &Archive) -> Option<Vec<Bounds>> {
-    let frames = &archive.trailer()?.integrity.frames;
-    let mut spans: Vec<(&Key, &Key, u64)> = Vec::with_capacity(frames.len());
-    for (frame, index) in frames.iter().zip(0..) {
-        match (&frame.first, &frame.last) {
-            (Some(first), Some(last)) => spans.push((&first.0, &last.0, index)),
-            _ if frame.count == 0 => {}
-            _ => return None,
-        }
-    }
-    spans.sort();
-    let is_ordered = spans.iter().all(|(first, last, _)| first <= last)
-        && spans.windows(2).all(|pair| pair[0].1 < pair[1].0);
-    let lane = |(_, _, index): (&Key, &Key, u64)| Bounds::Frames {
-        from: index,
-        to: index + 1,
-    };
-    is_ordered.then(|| spans.into_iter().map(lane).collect())
 }

@@ -1,6 +1,7 @@
-//! Divides the tenants of a collection into lanes that are read in parallel, each of a few small tenants.
+//! Divides the keys of an end into ranges that are read in parallel.
 
-use crate::job::Bounds;
+use crate::archive::Archive;
+use crate::job::{Bounds, Tuning};
 use crate::model::{Key, ObjectId, Tenant};
 
 /// A lane ends after this number of objects, so that little is read ahead.
@@ -32,6 +33,65 @@ pub(super) fn ranges_of(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     ranges
 }
 
+/// The most ranges that are compared at the same time, like the lanes of a job.
+const MOST_RANGES: u32 = 4;
+/// The last page of a range reaches into the next one, so smaller ranges do not pay.
+const SMALLEST_RANGE: u64 = 2_000;
+/// The pages of both ends, and a unit of the archive.
+const MEMORY_OF_RANGE: u64 = 32 << 20;
+
+/// A unit of an archive that has objects.
+pub(super) struct Span<'a> {
+    pub last: &'a Key,
+    pub unit: u64,
+    objects: u64,
+}
+
+/// The units of an archive in the order of keys. `None` if they overlap or have no keys, as in a document that was edited
+/// or written by another program.
+pub(super) fn spans_in_order(archive: &Archive) -> Option<Vec<Span<'_>>> {
+    let mut spans = Vec::new();
+    for (frame, unit) in archive.trailer()?.integrity.frames.iter().zip(0..) {
+        match (&frame.first, &frame.last) {
+            (Some(first), Some(last)) => spans.push((&first.0, &last.0, unit, frame.count)),
+            _ if frame.count == 0 => {}
+            _ => return None,
+        }
+    }
+    spans.sort();
+    let is_ordered = spans.iter().all(|(first, last, ..)| first <= last)
+        && spans.windows(2).all(|pair| pair[0].1 < pair[1].0);
+    let span = |(_, last, unit, objects)| Span {
+        last,
+        unit,
+        objects,
+    };
+    is_ordered.then(|| spans.into_iter().map(span).collect())
+}
+
+/// Ranges that cover all keys, each with whole units and about the same number of objects. The limits that protect the
+/// server or the machine also limit their number.
+pub(super) fn even_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds> {
+    let total: u128 = spans.iter().map(|span| u128::from(span.objects)).sum();
+    let is_paced = tuning
+        .objects_per_second
+        .or(tuning.bytes_per_second)
+        .is_some();
+    let workers = tuning.workers.unwrap_or(MOST_RANGES).min(MOST_RANGES);
+    let count = u128::from(if is_paced { 1 } else { workers })
+        .min(u128::from(tuning.max_memory / MEMORY_OF_RANGE))
+        .min(total / u128::from(SMALLEST_RANGE));
+    let (mut cuts, mut before) = (Vec::new(), 0);
+    for span in spans.split_last().map_or(&[][..], |(_, others)| others) {
+        before += u128::from(span.objects);
+        let next = cuts.len() as u128 + 1;
+        if next < count && before * count >= total * next {
+            cuts.push(span.last.clone());
+        }
+    }
+    Bounds::between(cuts)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -51,6 +111,51 @@ mod tests {
             Bounds::Frames { .. } => None,
         });
         until.map(|key| key.tenant.to_string()).collect()
+    }
+
+    #[test]
+    fn an_archive_is_cut_into_even_ranges_within_the_limits() {
+        let keys: Vec<Key> = (1..=20)
+            .map(|id| Key::of(ObjectId::from_u128(id)))
+            .collect();
+        let cuts = |objects: u64, tuning: Tuning| -> Vec<usize> {
+            let span = |(last, unit)| Span {
+                last,
+                unit,
+                objects,
+            };
+            let spans: Vec<Span<'_>> = keys.iter().zip(0..).map(span).collect();
+            let ranges = even_ranges(&spans, &tuning);
+            let within = |range| keys.iter().filter(|key| Bounds::has(range, key)).count();
+            ranges.iter().map(within).collect()
+        };
+        let usual = Tuning::default;
+        assert_eq!(cuts(1_000, usual()), [5, 5, 5, 5]);
+        assert_eq!(cuts(200, usual()), [10, 10]);
+        assert_eq!(cuts(199, usual()), [20]);
+        assert_eq!(cuts(u64::MAX, usual()), [5, 5, 5, 5]);
+        let (workers, max_memory, objects_per_second) = (Some(2), 40 << 20, Some(5.0));
+        assert_eq!(cuts(1_000, Tuning { workers, ..usual() }), [10, 10]);
+        assert_eq!(
+            cuts(
+                1_000,
+                Tuning {
+                    max_memory,
+                    ..usual()
+                }
+            ),
+            [20]
+        );
+        assert_eq!(
+            cuts(
+                1_000,
+                Tuning {
+                    objects_per_second,
+                    ..usual()
+                }
+            ),
+            [20]
+        );
     }
 
     #[test]
