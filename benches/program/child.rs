@@ -58,13 +58,17 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             })
             .await;
         }
-        ("backup", [format, workers, journal]) => {
-            let session =
-                ours::session(folder.path(), workers.parse().ok(), *journal == "journal")?;
+        ("verify", []) => {
+            let verdict = async { elysiactl::archive::verify(Path::new(collection)) };
+            report(async { verdict.await.map(|it| it.object_count) }).await;
+        }
+        ("backup", [format, workers, how]) => {
+            let session = ours::session(folder.path(), workers.parse().ok(), *how != "none")?;
             let (format, codec) = format.split_once('/').ok_or("no compression")?;
             let format = (Format::parse(format)?, Codec::parse(codec)?);
             let output = folder.path().join("out");
-            let work = ours::backup(&session, &connection, collection, &output, format, None);
+            let how = (None, *how == "verified");
+            let work = ours::backup(&session, &connection, collection, &output, format, how);
             report_with(work, Some(&output)).await;
         }
         ("select", [filter, objects]) => {
@@ -76,7 +80,7 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
                 collection,
                 &output,
                 JSON_LINES,
-                Some(filter),
+                (Some(filter), false),
             );
             // The rate counts the objects that are read.
             report_with(async { work.await.map(|_| objects) }, Some(&output)).await;

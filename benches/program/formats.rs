@@ -10,36 +10,6 @@ use crate::{Failure, Run, Server, set};
 const FORMATS: [Format; 3] = [Format::Json, Format::Jsonl, Format::Parquet];
 
 impl Run {
-    /// Backups of the first set to both folder formats and their ceiling, once in each order of a rotation. They follow each
-    /// other closely, because the speed of a shared machine changes within a minute.
-    pub fn save_in_turns(&self, table: &mut Table) {
-        const CEILING: &str = "D1 discard, in turns";
-        let mut turns = [
-            None,
-            Some(("jsonl/zstd", 0.64)),
-            Some(("parquet/zstd", 0.70)),
-        ];
-        for _ in 0..turns.len() {
-            for turn in turns {
-                match turn {
-                    None => table.add(
-                        CEILING,
-                        "",
-                        0.0,
-                        self.server.measure(&["discard", "BenchD1", "4", "1000"]),
-                    ),
-                    Some((format, goal)) => {
-                        let measured = self
-                            .server
-                            .measure(&["backup", "BenchD1", format, "-", "journal"]);
-                        table.add(&format!("D1 {format}, in turns"), CEILING, goal, measured);
-                    }
-                }
-            }
-            turns.rotate_left(1);
-        }
-    }
-
     /// Backups of both sets of data, each beside a client that discards them.
     pub fn save_by_format(&self, table: &mut Table) {
         for (name, collection, limit) in [("D1", "BenchD1", "1000"), ("D2", "BenchD2", "500")] {

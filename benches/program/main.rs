@@ -11,6 +11,7 @@
     reason = "a table is what this program is for"
 )]
 
+mod backups;
 mod ceiling;
 mod child;
 mod data;
@@ -52,6 +53,12 @@ struct Args {
     /// The address of the server's Prometheus metrics, for its CPU time and requests in `partitions`
     #[arg(long)]
     server_metrics: Option<String>,
+    /// The process id of a local server; `backups` then also runs with one core for it and one for the client
+    #[arg(long)]
+    server_pid: Option<u32>,
+    /// A Python with the package `weaviate-client`; `backups` then also measures its iterator
+    #[arg(long)]
+    python: Option<PathBuf>,
     /// The REST address of another server that `copies` copies to
     #[arg(long, requires = "target_grpc")]
     target_url: Option<String>,
@@ -252,7 +259,12 @@ impl Run {
                 self.read(table);
             }
             if wants("backups") {
-                self.save_in_turns(table);
+                self.save_in_turns(table, round)?;
+                self.check_archives(table).await?;
+                // It takes as long as all the others together.
+                if let Some(python) = self.args.python.as_ref().filter(|_| round % 3 == 1) {
+                    self.iterate(table, python);
+                }
             }
             if wants("formats") {
                 self.save_by_format(table);
@@ -390,7 +402,7 @@ impl Run {
             collection,
             &output,
             format,
-            None,
+            (None, false),
         )
         .await?;
         let mut entries = std::fs::read_dir(output)?

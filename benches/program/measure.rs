@@ -86,15 +86,18 @@ pub fn size(path: &Path) -> u64 {
 /// Runs this program with these words and reads what it reports.
 pub fn child(words: &[String]) -> Measured {
     let program = std::env::current_exe().expect("this program has a path");
-    let output = Command::new(program)
-        .arg("child")
-        .args(words)
-        .stderr(std::process::Stdio::inherit())
-        .output()
-        .expect("this program can be started");
+    let mut command = Command::new(program);
+    command.arg("child").args(words);
+    reported(command)
+}
+
+/// Runs a program whose last line is its measurement.
+pub fn reported(mut command: Command) -> Measured {
+    let output = command.stderr(std::process::Stdio::inherit()).output();
+    let output = output.unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
     let text = String::from_utf8_lossy(&output.stdout);
     let line = text.lines().last().unwrap_or("");
-    serde_json::from_str(line).unwrap_or_else(|_| panic!("`{}` reported nothing", words.join(" ")))
+    serde_json::from_str(line).unwrap_or_else(|_| panic!("{command:?} reported nothing"))
 }
 
 /// Runs a job of elysiactl, which writes its objects and its memory to the file `metrics`.

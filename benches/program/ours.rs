@@ -62,7 +62,7 @@ pub async fn backup(
     collection: &str,
     folder: &Path,
     (format, codec): (Format, Codec),
-    filter: Option<&str>,
+    (filter, verify): (Option<&str>, bool),
 ) -> Result<u64> {
     let request = BackupRequest {
         connection: connection.clone(),
@@ -72,7 +72,7 @@ pub async fn backup(
         format,
         codec,
         with_data: true,
-        verify: false,
+        verify,
         with_vectors: true,
         is_group_readable: false,
         block_writes: None,
