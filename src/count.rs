@@ -19,9 +19,9 @@ pub fn counted(number: u64, noun: &str) -> String {
     format!("{} {noun}{plural}", grouped(number))
 }
 
-/// `900 of 2,000 objects`, or `900 objects` if the total is unknown.
+/// `900 of 2,000 objects`, or `900 objects` if the total is unknown or has turned out too low.
 pub fn counted_of(number: u64, total: Option<u64>, noun: &str) -> String {
-    match total {
+    match total.filter(|total| number <= *total) {
         Some(total) => format!("{} of {}", grouped(number), counted(total, noun)),
         None => counted(number, noun),
     }
@@ -60,5 +60,6 @@ mod tests {
         assert_eq!(counted(0, "object"), "0 objects");
         assert_eq!(counted_of(1, Some(2), "object"), "1 of 2 objects");
         assert_eq!(counted_of(1, None, "object"), "1 object");
+        assert_eq!(counted_of(3, Some(2), "object"), "3 objects");
     }
 }

@@ -170,10 +170,17 @@ fn from_sled(error: sled::Error, dir: &Path) -> Error {
 }
 
 fn system_failed(cause: std::io::Error, dir: &Path) -> Error {
-    let outcome: std::io::Result<Error> = Err(cause);
+    let outcome: std::io::Result<Error> = Err(original_of(&cause).unwrap_or(cause));
     outcome
         .doing(|| format!("cannot use the journal in `{}`", dir.display()))
         .unwrap_or_else(|error| error)
+}
+
+/// sled copies an error of the system as its debug text, which is not meant for people.
+fn original_of(copy: &std::io::Error) -> Option<std::io::Error> {
+    let text = copy.to_string();
+    let (code, _) = text.split_once("Os { code: ")?.1.split_once(',')?;
+    Some(std::io::Error::from_raw_os_error(code.parse().ok()?))
 }
 
 /// True if the operating system failed; false if the data that sled read is invalid.
@@ -237,6 +244,13 @@ mod tests {
             let file = File::open(dir.path().join("db")).unwrap();
             assert!(file.try_lock().is_ok(), "sled still holds its file");
         }
+    }
+
+    #[test]
+    fn a_copied_error_reads_like_its_original() {
+        let error = || sled::Error::Io(rustix::io::Errno::FBIG.into());
+        let message = |error| from_sled(error, Path::new("/j")).to_string();
+        assert_eq!(message(error().clone().clone()), message(error()));
     }
 
     #[test]

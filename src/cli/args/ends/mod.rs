@@ -14,16 +14,16 @@ pub struct TargetArgs {
     /// Address of B's server [default: that of B's profile, else as for any command]
     #[arg(long, value_name = "URL", group = "target_server")]
     pub target_url: Option<String>,
-    /// Address of its gRPC [default: derived from --target-url]
+    /// gRPC address of the target server [default: derived from --target-url]
     #[arg(long, value_name = "URL", requires = "target_server")]
     pub target_grpc_url: Option<String>,
-    /// Read the API key for it from this file
+    /// Read the API key for the target server from this file
     #[arg(long, value_name = "FILE")]
     pub target_api_key_file: Option<PathBuf>,
-    /// Read an OIDC token for it from this file
+    /// Read an OIDC token for the target server from this file
     #[arg(long, value_name = "FILE", conflicts_with = "target_api_key_file")]
     pub target_token_file: Option<PathBuf>,
-    /// Client certificate for it (PEM)
+    /// Client certificate for the target server (PEM)
     #[arg(long, value_name = "FILE", requires = "target_client_key")]
     pub target_client_cert: Option<PathBuf>,
     /// Private key of the client certificate (PEM)
