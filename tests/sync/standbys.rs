@@ -288,6 +288,24 @@ fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
     sites.assert_equal("Article", "");
 }
 
+#[test]
+fn an_object_that_is_changed_and_then_deleted_during_a_sync_does_not_stay_outdated() {
+    for (limit, code, left) in [(0, 15, 20), (1, 0, 19)] {
+        let sites = Sites::synced(20, &[]);
+        let source = sites.source.store().clone();
+        let object = source.dump("Article").remove(7);
+        update(&source, &object, &json!({"views": 1}), 1);
+        let read = format!("/v1/objects/Article/{}", object.id);
+        sites
+            .source
+            .at_request(1, ("GET", &read), move || delete(&source, &object));
+        sites
+            .sync(&format!("--transport rest --max-deletes {limit}"))
+            .with(code);
+        assert_eq!(sites.standby.store().count("Article"), left);
+    }
+}
+
 /// Adds an object to a tenant, with a reference to an `Article` of that tenant.
 fn add_note(sites: &Sites, tenant: &str, number: u64) {
     let articles = sites.source.store().dump("Article");

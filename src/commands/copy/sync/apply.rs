@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::commands::copy::changes::{Contents, GROUP};
 use crate::commands::copy::facts::Synced;
@@ -37,6 +38,8 @@ pub(super) struct Follower<'a> {
     rate: RateLimiter,
     /// The objects that could not be copied, with the reasons.
     rejected: Mutex<BTreeMap<Key, String>>,
+    /// The number of changed objects that the source has deleted since the scan.
+    vanished: AtomicU64,
     done: Mutex<&'a mut Synced>,
 }
 
@@ -129,6 +132,7 @@ impl<'a> Follower<'a> {
             copier: Copier::new(member, &standby.now, standby.comparison(&[])?)?,
             rate: RateLimiter::new(&member.session.tuning),
             rejected: Mutex::default(),
+            vanished: AtomicU64::new(0),
             done: Mutex::new(done),
             member,
             standby,
@@ -166,7 +170,14 @@ impl<'a> Follower<'a> {
         }
         let mut changed = self.scan.changed.between(after.clone(), until.clone());
         while let Some(keys) = self.next_batch(&mut changed).await? {
-            self.copy(&keys).await?;
+            // The standby has an outdated version of an object that the source has deleted since the scan.
+            let vanished = self.copy(&keys).await?;
+            if !vanished.is_empty() {
+                let more = vanished.len() as u64;
+                let all = self.vanished.fetch_add(more, Ordering::Relaxed) + more;
+                self.standby.check_deletions(&self.scan, all)?;
+                self.delete(&vanished).await?;
+            }
         }
         Ok(())
     }
@@ -215,8 +226,7 @@ impl<'a> Follower<'a> {
         )?;
         // The source has them again, or the standby cannot delete them.
         if !kept.is_empty() {
-            let there = self.copy(&kept).await?;
-            let stuck = kept.into_iter().filter(|key| !there.contains(key));
+            let stuck = self.copy(&kept).await?.into_iter();
             let reason = "it was deleted from the source, and the standby does not delete it";
             self.rejected
                 .lock()
@@ -225,8 +235,8 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Writes those of these objects that differ. Returns those that the source has.
-    async fn copy(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
+    /// Writes those of these objects that differ. Returns those that only the standby has.
+    async fn copy(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
         let stop = &self.member.session.stop;
         stop.check()?;
@@ -245,19 +255,18 @@ impl<'a> Follower<'a> {
             let versions = complete.map(|(key, it)| (key.clone(), version(it.times.updated)));
             standby.record.source.add(versions)?;
         }
-        let there: BTreeSet<Key> = ours.keys().chain(failed.keys()).cloned().collect();
+        let is_in_source = |key: &Key| ours.contains_key(key) || failed.contains_key(key);
+        // One that neither end has any more is not missing.
+        let is_settled = |key: &Key| is_in_source(key) || !theirs.contains_key(key);
+        let (settled, extra): (Vec<Key>, _) = keys.iter().cloned().partition(is_settled);
         {
             let mut rejected = self.rejected.lock();
-            // One that neither end has any more is not missing.
-            let is_settled = |key: &&Key| there.contains(*key) || !theirs.contains_key(*key);
-            keys.iter()
-                .filter(is_settled)
-                .for_each(|key| drop(rejected.remove(key)));
+            settled.iter().for_each(|key| drop(rejected.remove(key)));
             rejected.extend(failed);
         }
         let wait = async {
             tokio::time::sleep(pause).await;
-            Ok(there)
+            Ok(extra)
         };
         stop.cuts_short(wait).await
     }

@@ -38,7 +38,7 @@ pub(super) async fn describe(
     let mut standby = Standby::of_plan(session, planned).await?;
     let scan = session.stop.cuts_short(standby.scan()).await?;
     standby.describe(&scan, plan)?;
-    standby.check_deletions(&scan)
+    standby.check_deletions(&scan, 0)
 }
 
 /// Refuses what the sync of the existing standbys would refuse.
@@ -46,7 +46,7 @@ pub(super) async fn check_standbys(members: &[Member<'_>]) -> Result<()> {
     for member in members.iter().filter(|member| member.is_standby) {
         let mut standby = Standby::of_member(member).await?;
         let scan = standby.scan().await?;
-        standby.check_deletions(&scan)?;
+        standby.check_deletions(&scan, 0)?;
     }
     Ok(())
 }
@@ -117,7 +117,7 @@ async fn sync_once(members: &[&Member<'_>], results: &mut [Synced]) -> Result<()
     for member in members {
         let mut standby = Standby::of_member(member).await?;
         let scan = standby.scan().await?;
-        standby.check_deletions(&scan)?;
+        standby.check_deletions(&scan, 0)?;
         scanned.push((*member, standby, scan));
     }
     let mut followers = Vec::new();

@@ -166,10 +166,10 @@ impl Standby<'_> {
         found.map(|(tenant, _)| tenant.clone()).collect()
     }
 
-    /// Refuses more deletions than `--max-deletes` allows.
-    pub fn check_deletions(&self, scan: &Scan) -> Result<()> {
+    /// Refuses more deletions than `--max-deletes` allows: those of the scan, and `later` ones.
+    pub fn check_deletions(&self, scan: &Scan, later: u64) -> Result<()> {
         let counts = scan.counts;
-        let deleted = counts.deleted + counts.in_deleted_tenants;
+        let deleted = counts.deleted + counts.in_deleted_tenants + later;
         let Some(limit) = self
             .request
             .sync
