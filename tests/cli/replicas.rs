@@ -677,3 +677,21 @@ fn a_move_ends_with_an_update_that_only_one_replica_got_while_the_block_arrived(
         assert!(copied[0].properties.contains("changed"), "{deaf}");
     }
 }
+
+#[test]
+fn a_short_page_does_not_end_a_tenant_whose_stamps_are_all_listed() {
+    let cluster = Cluster::new(Setup {
+        has_tenants: true,
+        ..USUAL
+    });
+    let world = &cluster.world;
+    world.run("col backup Article -o backups").with(0);
+    let short = Rule::any(When::Always, Fault::ShortPage(7));
+    world.sandbox.faults().add(short);
+    let archive = &world.archives("backups")[0];
+    world
+        .run(&format!(
+            "col verify backups/{archive} --live Article --retry-for 1ms"
+        ))
+        .with(0);
+}

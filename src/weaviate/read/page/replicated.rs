@@ -80,6 +80,7 @@ impl Client {
         let range = first..=last.unwrap_or(ObjectId::MAX).max(first);
         let disputed = ids_within(&collection.block.lock().disputed, request.tenant, &range);
         ids.extend(&disputed);
+        let has_more = ids.last().is_some_and(|id| id > range.end());
         ids.retain(|id| id <= range.end());
 
         let was_stale = self.keep_agreed(&mut page, &lists);
@@ -122,7 +123,13 @@ impl Client {
             // With `DeleteOnConflict` no read repairs a replica, so this sign would never go away.
             evidence.was_stale |= was_stale || has_missed && !settings.deletes_on_conflict;
         }
-        page.given = longest
+        // A page that ends before one of its listings must not pass for the whole tenant.
+        let given = if has_more {
+            request.limit as usize
+        } else {
+            longest
+        };
+        page.given = given
             .max(page.objects.len())
             .max(usize::from(last.is_some()));
         page.last_given = last.map(|id| Key {
