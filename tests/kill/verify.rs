@@ -449,3 +449,30 @@ fn objects_added_after_the_comparison_are_not_cleared() {
     let words = "not deleted: 233 objects created or changed after the start of the job";
     assert!(ended.stderr.contains(words), "{ended:#?}");
 }
+
+#[test]
+fn a_clear_keeps_the_states_of_tenants_that_its_killed_backup_had_activated() {
+    use elysiactl::sandbox::{Activity, Settings, sample_definition};
+    for method in ["recreate", "by-id"] {
+        let world = World::new(Settings::default());
+        let (store, mut definition) = (world.store(), sample_definition("Article"));
+        definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
+        store.create(&definition).unwrap();
+        for tenant in ["a", "b"] {
+            store.add_tenant("Article", tenant, Activity::Hot);
+        }
+        store.fill("Article", 20, 4, 1);
+        store.set_activity("Article", "b", Activity::Cold);
+        let before = store.tenants("Article");
+        let clear = format!(
+            "col clear Article --force --method {method} --activate-tenants --backup-to out --resume"
+        );
+        let activation = ("PUT", "/v1/schema/Article/tenants");
+        world.run_killed(&clear, 1, activation, support::program::Moment::After);
+        world.run(&clear).with(0);
+        assert_eq!(
+            (store.tenants("Article"), store.dump("Article")),
+            (before, vec![])
+        );
+    }
+}

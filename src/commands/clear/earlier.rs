@@ -8,7 +8,7 @@ use crate::commands::clear::give_up::{close, undo_deletion};
 use crate::commands::clear::plan::{ClearPlan, chosen, plan_clear};
 use crate::commands::clear::recreate::{self, Undone};
 use crate::commands::clear::selected::total;
-use crate::commands::clear::{ClearOptions, see_new_plan};
+use crate::commands::clear::{ClearInactive, ClearOptions, see_new_plan};
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{Continue, Doubt, Marks, Same, ask, may_continue, record_move};
 use crate::commands::obligations;
@@ -19,7 +19,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::Phase;
 use crate::model::Tenant;
-use crate::weaviate::Client;
+use crate::weaviate::{Client, TenantStatus};
 
 /// Undoes the unfinished job. A collection that it has deleted is re-created, because only that job knows it. Tenants
 /// that it has activated are deactivated, if this is still the same collection.
@@ -58,6 +58,21 @@ pub(super) async fn plan_again(
     Err(Error::new(Kind::Difference, message)
         .with_kept("nothing was deleted")
         .with_hint("run the command again to see and confirm the new plan"))
+}
+
+/// True if the plan has seen tenants as active that an interrupted backup had activated, and has deactivated since.
+pub(super) async fn has_deactivated_tenants(
+    session: &Session,
+    request: &ClearOptions,
+    plan: &ClearPlan,
+) -> Result<bool> {
+    if request.inactive != ClearInactive::Activate || plan.tenants.is_empty() {
+        return Ok(false);
+    }
+    let list = || plan.client.tenants(&request.collection);
+    let now = session.context().policy.run("list tenants", list).await?;
+    let mut pairs = plan.tenants.iter().zip(&now);
+    Ok(pairs.any(|(then, now)| then != now && now.status == TenantStatus::Cold))
 }
 
 /// Refuses a new job with a plan that was made for an unfinished one.

@@ -268,7 +268,11 @@ impl ClearOperation<'_> {
                 ..new.driver.clone()
             };
             let saved = backup_first::save(&driver, self.server, request, plan, destination);
-            plan.archived = Some(saved.await?);
+            let archived = saved.await?;
+            if earlier::has_deactivated_tenants(session, request, plan).await? {
+                *plan = earlier::plan_again(session, request, plan).await?;
+            }
+            plan.archived = Some(archived);
         }
         earlier::check_as_planned(session, request, plan).await?;
         let kept = Kept::new(plan.found.definition.clone(), plan.tenants.clone()).to_text()?;
