@@ -391,7 +391,7 @@ impl Operation for BackupOperation<'_> {
             .run(&verb, claimed, request.collection.as_str())
             .await;
         in_use.is_kept = outcome.is_err();
-        verb.put_tenants_back(&outcome).await?;
+        let put_back = verb.put_tenants_back(&outcome).await;
         if let Ok(summary) = &outcome {
             let finished = FinishedBackup {
                 session,
@@ -415,6 +415,7 @@ impl Operation for BackupOperation<'_> {
         });
         // If the run failed, its error is returned instead of this one.
         let ended = lease.map_or(Ok(()), |lease| lease.end(outcome.is_ok()));
+        put_back?;
         let summary = match outcome {
             Ok(summary) => summary,
             Err(error) if is_lacking(&folder, &error)? => {
