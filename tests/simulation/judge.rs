@@ -114,6 +114,19 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
                 || collection.tenants.values().any(|it| *it != Activity::Hot)
         }
         (13, Command::Clear(_)) if outcome.has(Fault::SecondRun) => true,
+        // The plan has counted a stale replica, so the operator has confirmed too few objects.
+        (13, Command::Clear(_))
+            if outcome.has(Fault::StaleNode) && outcome.printed.contains("it now holds") =>
+        {
+            true
+        }
+        // A run that cannot record the end of its block still ends it. The next one cannot tell when that happened.
+        (3, Command::Move)
+            if outcome.has(Fault::FullDisk)
+                && outcome.printed.contains("at the end of --drain") =>
+        {
+            true
+        }
         (3 | 13, _) if outcome.has(Fault::RefusedObject) => true,
         (3 | 13, _) if command.blocks_writes() && outcome.has_lost_a_block() => true,
         (3 | 13, _) => has_writes && is_compared,

@@ -21,6 +21,9 @@ use crate::sites::{Site, Sites};
 /// The number of runs without faults. More than one, because a time-out of a busy machine may end a run.
 const CALM_RUNS: usize = 3;
 
+/// Only `jobs resume` takes over a clear from a checkpoint.
+const NEEDS_ID: &str = "its process may still be alive";
+
 /// Carries out one step.
 pub struct Operator<'a> {
     pub sites: &'a Arc<Sites>,
@@ -79,7 +82,7 @@ impl Operator<'_> {
                     return Ok(false);
                 }
                 Some(5) if is_calm => {}
-
+                Some(8) if ended.stderr.contains(NEEDS_ID) => {}
                 Some(code) if is_calm || code == 3 || code == 13 => {
                     judge::exit_code(self.sites, self.task, &self.outcome, code)?;
                     return Ok(true);
@@ -153,7 +156,10 @@ impl Operator<'_> {
                 let site = task.step.command.target_site().unwrap();
                 sites.delete_collection(site, &task.target);
                 let store = sites.store(site);
-                let definition = sites.application().definition(&task.target);
+                let mut definition = sites.application().definition(&task.target);
+                if site == Site::Spare {
+                    definition["replicationConfig"] = serde_json::json!({"factor": 1});
+                }
                 store.create(&definition).unwrap();
                 for (tenant, activity) in &task.source.tenants {
                     store.add_tenant(&task.target, tenant, *activity);
@@ -204,7 +210,7 @@ impl Operator<'_> {
         } else {
             ""
         };
-        if recovery == Recovery::Printed
+        if (recovery == Recovery::Printed || last.stderr.contains(NEEDS_ID))
             && !is_lost
             && let Some(printed) = printed_command(last)
         {

@@ -103,7 +103,7 @@ async fn find_lost_block(
         };
         if let Some(shard) = states.iter().find(is_lost) {
             return Ok(Some(format!(
-                "shard `{}` of `{name}` was not blocked at the end of --drain, for example because the server was restarted",
+                "shard `{}` of `{name}` was not blocked at the end of --drain, for example because the server was restarted, or because a full disk kept the job from recording that end",
                 shard.name
             )));
         }
