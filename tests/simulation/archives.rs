@@ -85,8 +85,10 @@ pub fn leftovers(sites: &Sites) -> Vec<String> {
     match sites.setup.place {
         Place::Folder => {
             let stays = |name: &str| {
-                let endings = [".deleted", ".drilled.json", ".readers"];
-                is_lasting(name) || endings.iter().any(|it| name.ends_with(it))
+                let endings = [".deleted", ".drilled.json", ".readers", ".repeated"];
+                // A kill may leave the five bytes with which a run tries the folder.
+                let is_probe = name.starts_with(".probe-");
+                is_probe || is_lasting(name) || endings.iter().any(|it| name.ends_with(it))
             };
             let mut hidden = sites.world(Site::Main).hidden("backups");
             hidden.retain(|name| !stays(name));

@@ -140,6 +140,12 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         {
             true
         }
+        // The pause is simulated by an earlier start of the job, which no longer fits a name that it has chosen.
+        (8, _)
+            if outcome.has(Fault::LongPause) && outcome.printed.contains("all possible names") =>
+        {
+            true
+        }
         // The target exists, and applications have written since.
         (8, Command::Copy { .. } | Command::Move) if has_writes && may_be_done => true,
         (7 | 8, _) if outcome.has_spoiled_standby(task) => true,
