@@ -79,7 +79,7 @@ fn changed_since(name: &CollectionName, state: &State, why: &str) -> Error {
             state.job
         ),
     )
-    .with_hint(match state.spec.identity.merge { true => "to merge again, run the command without --resume", false => "restore under another name, or pass --merge to restore into it; if it is deleted, pass --restart" })
+    .with_hint(match state.spec.identity.merge { true => "to merge again, run the command without --resume", false => "restore under another name, or pass --merge to restore into it; if it is deleted, pass --restart instead of --resume" })
 }
 
 /// Compares the objects, which may have changed although their number has not. If the job was not verified yet, records

@@ -114,7 +114,9 @@ fn nameless() -> Error {
         Kind::Incompatible,
         "the file does not say which collection its objects belong to",
     )
-    .with_hint("pass its definition with --schema <FILE>, or its name with --name <NAME>")
+    .with_hint(
+        "to restore it, pass its definition with --schema <FILE>, or its name with --name <NAME>",
+    )
 }
 
 /// The collections that the objects name, or that have a list of their own.
