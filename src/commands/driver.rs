@@ -550,3 +550,49 @@ pub(super) fn sole(folder: Arc<JobFolder>) -> Result<JobFolder> {
     Arc::try_unwrap(folder)
         .map_err(|folder| Error::new(Kind::Locked, format!("job {} is still in use", folder.id())))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::Tuning;
+    use crate::journal::{StateDir, StoreKind};
+
+    fn earlier(state: &tempfile::TempDir) -> Earlier {
+        let spec = Spec {
+            identity: Identity::of(JobKind::Backup, "Article", "/a"),
+            tuning: Tuning::default(),
+        };
+        let jobs = StateDir::open(state.path()).unwrap();
+        let folder = jobs.create(&spec, StoreKind::File).unwrap();
+        Earlier {
+            state: folder.state().unwrap(),
+            folder: Arc::new(folder),
+            fate: Fate::Continues,
+        }
+    }
+
+    #[test]
+    fn a_job_whose_journal_is_lost_may_have_committed() {
+        let state = tempfile::tempdir().unwrap();
+        let mut earlier = earlier(&state);
+        assert!(!earlier.has_committed().unwrap());
+        JOURNAL_LOST.set(&mut earlier.state);
+        assert!(earlier.has_committed().unwrap());
+    }
+
+    #[test]
+    fn activated_tenants_are_known_for_each_collection() {
+        let state = tempfile::tempdir().unwrap();
+        let earlier = earlier(&state);
+        for (collection, tenant) in [("Article", "a"), ("Author", "b"), ("Article", "c")] {
+            let owed = Obligation::WokenTenants {
+                url: "http://localhost:8080".into(),
+                collection: collection.into(),
+                tenants: vec![tenant.into()],
+            };
+            earlier.folder.save_obligation(&owed).unwrap();
+        }
+        let activated = earlier.activated(&CollectionName::parse("Article").unwrap());
+        assert_eq!(Vec::from_iter(activated.unwrap()), ["a", "c"]);
+    }
+}

@@ -1,5 +1,6 @@
 //! Interrupts a job of two passes with different types at every event, and resumes it.
 
+mod failures;
 mod sparse;
 
 use std::collections::BTreeSet;
@@ -271,6 +272,8 @@ struct Camera {
     world: Arc<Mutex<World>>,
     pictures: Mutex<Vec<Picture>>,
     is_on: bool,
+    /// The number of active workers, as it was reported last.
+    workers: Mutex<Option<u64>>,
 }
 
 impl Camera {
@@ -287,6 +290,9 @@ impl Camera {
 
 impl Reporter for Camera {
     fn event(&self, event: &Event<'_>) {
+        if let Event::Load(load) = event {
+            *self.workers.lock() = Some(load.workers);
+        }
         if matches!(
             event,
             Event::Intended { .. } | Event::Applied { .. } | Event::Committed { .. }
@@ -320,6 +326,7 @@ async fn run(
         world: world.clone(),
         pictures: Mutex::default(),
         is_on,
+        workers: Mutex::default(),
     });
     let verb = Two {
         world: world.clone(),
@@ -351,6 +358,8 @@ async fn a_job_of_two_passes_can_be_resumed_from_every_moment() {
     let (_, camera) = run(state.path(), &id, &world, true).await;
     let end = world.lock().clone();
     assert_eq!(end.references, end.objects);
+    assert_eq!(*camera.workers.lock(), Some(1));
+    assert_eq!(dir.job(&id).unwrap().state.unwrap().stage, "done");
 
     let pictures = std::mem::take(&mut *camera.pictures.lock());
     let mut moments = [0, 0, 0];

@@ -462,3 +462,19 @@ fn a_deleted_folder_is_not_blamed_on_another_run() {
         "{ended:#?}"
     );
 }
+
+#[test]
+fn a_job_that_has_moved_with_its_source_belongs_to_the_new_address() {
+    for verb in ["backup Article", "copy Article Copy --target-url TARGET"] {
+        let (world, target) = (World::with(120), World::new(Settings::default()));
+        let moved = World::like(&world.store().snapshot());
+        let verb = verb.replace("TARGET", &target.sandbox.url());
+        let at_old = format!("col {verb} --batch-size 20 --workers 1 --resume");
+        let at_new = format!("{at_old} --url {}", moved.sandbox.url());
+        world.run_killed(&at_old, 5, LISTING, Moment::Before);
+        let vouched = world.command(&format!("{at_new} --moved"));
+        moved.kill_command(vouched, 3, LISTING, Moment::Before);
+        world.run(&at_old).with(8);
+        world.run(&at_new).with(0);
+    }
+}

@@ -301,50 +301,108 @@ impl Recognise for Guard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::{Identity, JobKind, Spec, Tuning};
+    use crate::job::{Cursor, Identity, JobKind, Spec, Tuning};
     use crate::journal::{StateDir, StoreKind};
     use crate::model::ObjectId;
+    use crate::pipe::Nothing;
     use crate::sandbox::{Sandbox, Settings, sample_id};
     use crate::weaviate::Role;
 
+    /// The guard of a collection with one object, which is its only witness.
+    struct Fixture {
+        guard: Guard,
+        sandbox: Sandbox,
+        keys: [Key; 1],
+        _state: tempfile::TempDir,
+    }
+
+    impl Fixture {
+        async fn new() -> Self {
+            let sandbox = Sandbox::start(Settings::default()).await.unwrap();
+            let state = tempfile::tempdir().unwrap();
+            let spec = Spec {
+                identity: Identity::of(JobKind::Restore, "/a", "Article"),
+                tuning: Tuning::default(),
+            };
+            let jobs = StateDir::open(state.path()).unwrap();
+            let guard = Guard::with(
+                Arc::new(Client::new(&sandbox.connection(), Role::Target).unwrap()),
+                CollectionName::parse("Article").unwrap(),
+                Arc::new(jobs.create(&spec, StoreKind::File).unwrap()),
+                Marks::default(),
+            );
+            let it = Fixture {
+                guard,
+                sandbox,
+                keys: [Key::of(ObjectId(sample_id("Article", 1, 0).into_bytes()))],
+                _state: state,
+            };
+            it.upsert();
+            it.guard.read_back(&it.keys).await.unwrap();
+            it
+        }
+
+        /// Gives the object a new creation time.
+        fn upsert(&self) {
+            self.sandbox.store().advance_clock(Duration::from_secs(1));
+            self.sandbox.store().fill("Article", 1, 2, 1);
+        }
+    }
+
     #[tokio::test]
     async fn a_check_waits_for_the_lane_that_rewrites_the_only_witness() {
-        let sandbox = Sandbox::start(Settings::default()).await.unwrap();
-        let upsert = || {
-            sandbox.store().advance_clock(Duration::from_secs(1));
-            sandbox.store().fill("Article", 1, 2, 1);
-        };
-        let state = tempfile::tempdir().unwrap();
-        let spec = Spec {
-            identity: Identity::of(JobKind::Restore, "/a", "Article"),
-            tuning: Tuning::default(),
-        };
-        let jobs = StateDir::open(state.path()).unwrap();
-        let guard = Guard::with(
-            Arc::new(Client::new(&sandbox.connection(), Role::Target).unwrap()),
-            CollectionName::parse("Article").unwrap(),
-            Arc::new(jobs.create(&spec, StoreKind::File).unwrap()),
-            Marks::default(),
-        );
-        let keys = [Key::of(ObjectId(sample_id("Article", 1, 0).into_bytes()))];
-        upsert();
-        guard.read_back(&keys).await.unwrap();
-
+        let it = Fixture::new().await;
+        let guard = &it.guard;
         let writing = guard.writes().read().await;
-        upsert();
+        it.upsert();
         let lane = async {
             // No further writer is admitted once the check waits.
             while guard.writes().try_read().is_ok() {
                 tokio::task::yield_now().await;
             }
-            guard.read_back(&keys).await.unwrap();
+            guard.read_back(&it.keys).await.unwrap();
             drop(writing);
             Ok(())
         };
         tokio::try_join!(guard.check(), lane).unwrap();
 
-        upsert();
+        it.upsert();
         let by_others = guard.check().await.unwrap_err();
         assert_eq!(by_others.kind(), Kind::Mismatch);
+    }
+
+    #[tokio::test]
+    async fn an_old_result_is_not_trusted() {
+        let it = Fixture::new().await;
+        it.upsert();
+        it.guard.known().trusted = Some(Instant::now() - 2 * FRESH);
+        let error = it.guard.check_if_stale().await.unwrap_err();
+        assert_eq!(error.kind(), Kind::Mismatch);
+        let why = "`Article` cannot be identified";
+        assert!(error.message().contains(why), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_batch_that_would_rewrite_a_witness_is_recognised() {
+        let it = Fixture::new().await;
+        let others = [Key::of(ObjectId::from_u128(7))];
+        assert!(!it.guard.knows_any(&mut others.iter()));
+        assert!(it.guard.knows_any(&mut others.iter().chain(&it.keys)));
+    }
+
+    #[tokio::test]
+    async fn an_empty_page_adds_no_witness() {
+        let it = Fixture::new().await;
+        let page = Page {
+            keys: Vec::new(),
+            objects: Arc::new(Nothing),
+            unreadable: Vec::new(),
+            unselected: Vec::new(),
+            end: Cursor::Start,
+            bytes: 0,
+            is_last: true,
+        };
+        it.guard.saw(&page, true).unwrap();
+        assert_eq!(it.guard.marks().witnesses.len(), 1);
     }
 }

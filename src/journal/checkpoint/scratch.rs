@@ -56,3 +56,40 @@ impl Scratch {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    fn make_older(folder: &Path, age: Duration) {
+        let folder = fs::File::open(folder).unwrap();
+        folder.set_modified(SystemTime::now() - age).unwrap();
+    }
+
+    #[test]
+    fn only_abandoned_scratch_folders_are_deleted() {
+        let (parent, hour) = (tempfile::tempdir().unwrap(), Duration::from_hours(1));
+        let in_use = Scratch::create(parent.path()).unwrap();
+        make_older(&in_use.path, hour);
+        let folders = [
+            (format!("{START}abandoned"), "lock", hour, false),
+            (format!("{START}kept"), KEPT, hour, true),
+            (format!("{START}expired"), KEPT, KEPT_FOR + hour, false),
+            ("of-another-program".to_owned(), "lock", hour, true),
+        ];
+        for (name, file, age, _) in &folders {
+            let folder = parent.path().join(name);
+            fs::create_dir(&folder).unwrap();
+            fs::write(folder.join(file), "").unwrap();
+            make_older(&folder, *age);
+        }
+
+        Scratch::create(parent.path()).unwrap();
+        assert!(in_use.path.exists());
+        for (name, .., stays) in folders {
+            assert_eq!(parent.path().join(&name).exists(), stays, "{name}");
+        }
+    }
+}

@@ -1,5 +1,6 @@
 //! The tests of this room and their shared code.
 
+pub(super) mod checkpoint;
 pub(super) mod conformance;
 pub(super) mod crash;
 pub(super) mod fixture;
