@@ -1,4 +1,5 @@
-//! The headers of pages: writes those of vectors, and refuses those that claim a huge size.
+//! The headers of pages: writes those of vectors, and refuses those that claim a huge size. Refuses a schema that
+//! would overflow the stack of the decoder.
 //!
 //! The decoder allocates what a header says before it looks at the bytes of the page. A header is the struct
 //! `PageHeader` of `parquet.thrift`, in the compact protocol of Thrift.
@@ -16,7 +17,10 @@ use crate::error::{Error, Kind};
 const LONGEST: i64 = 256 << 20;
 
 /// The sizes at the start of the header of a page take at most this number of bytes.
-const SIZES: u64 = 16;
+const SIZES: u64 = 32;
+
+/// The most levels of groups in a schema. The decoder needs several kilobytes of the stack for each.
+const DEEPEST: usize = 64;
 
 /// A file whose pages are looked at before they are decoded.
 pub(super) struct CheckedPages<R>(pub R, pub Oversized);
@@ -52,8 +56,11 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
     fn get_read(&self, start: u64) -> parquet::errors::Result<Self::T> {
         let (mut input, mut header) = (self.0.get_read(start)?, Vec::new());
         input.by_ref().take(SIZES).read_to_end(&mut header)?;
-        match decoded_size(&header) {
-            Some(size) if size > LONGEST => {
+        match claims(&header) {
+            (Some(size), Some(values)) if values > size => Err(ParquetError::General(format!(
+                "a page of {size} bytes claims to hold {values} values"
+            ))),
+            (Some(size), _) if size > LONGEST => {
                 let size = self.1.0.get_or_init(|| size);
                 Err(ParquetError::General(format!(
                     "a page claims to hold {size} bytes, more than any page has"
@@ -64,7 +71,14 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
     }
 
     fn get_bytes(&self, start: u64, length: usize) -> parquet::errors::Result<Bytes> {
-        self.0.get_bytes(start, length)
+        let bytes = self.0.get_bytes(start, length)?;
+        // Only its length and the mark follow the footer.
+        let is_footer = start + length as u64 + 8 == self.len();
+        if is_footer && is_too_deep(&bytes) == Some(true) {
+            let message = format!("the columns are nested more than {DEEPEST} levels deep");
+            return Err(ParquetError::General(message));
+        }
+        Ok(bytes)
     }
 }
 
@@ -104,14 +118,86 @@ pub(super) fn push_varint(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// What the header of a page says about its size once it is decoded; `None` if the bytes are no such header.
-///
-/// Its first fields are two numbers: the type of the page and this size.
-fn decoded_size(header: &[u8]) -> Option<i64> {
-    let rest = header.strip_prefix(&[NEXT_I32])?;
-    let (_, rest) = number(rest)?;
-    let rest = rest.strip_prefix(&[NEXT_I32])?;
-    number(rest).map(|(size, _)| size)
+/// What the header of a page says: its size once it is decoded, and the number of values if it is a dictionary.
+fn claims(header: &[u8]) -> (Option<i64>, Option<i64>) {
+    const SIZE: i64 = 2;
+    const DICTIONARY: i64 = 7;
+    const VALUES: i64 = 1;
+    let dictionary = field(header, DICTIONARY);
+    (
+        number_in(header, SIZE),
+        dictionary.and_then(|it| number_in(it, VALUES)),
+    )
+}
+
+/// True if the schema in a footer, which is a tree in preorder, has more than [`DEEPEST`] levels.
+fn is_too_deep(footer: &[u8]) -> Option<bool> {
+    const SCHEMA: i64 = 2;
+    const CHILDREN: i64 = 5;
+    // The length of a list is in its first byte, or follows it.
+    let mut rest = match field(footer, SCHEMA)? {
+        [0xf0..=0xff, long @ ..] => varint(long)?.1,
+        short => short.get(1..)?,
+    };
+    // The number of children that each open group still lacks.
+    let mut missing = vec![1_i64];
+    while let Some(left) = missing.last_mut() {
+        *left -= 1;
+        missing.extend(number_in(rest, CHILDREN).filter(|count| *count > 0));
+        if missing.len() > DEEPEST + 1 {
+            return Some(true);
+        }
+        while missing.pop_if(|left| *left == 0).is_some() {}
+        rest = after_value(STRUCT, rest, 0)?;
+    }
+    Some(false)
+}
+
+const STRUCT: u8 = 12;
+
+fn number_in(fields: &[u8], wanted: i64) -> Option<i64> {
+    number(field(fields, wanted)?).map(|(value, _)| value)
+}
+
+/// The bytes of a struct from the value of one field on.
+fn field(mut fields: &[u8], wanted: i64) -> Option<&[u8]> {
+    let mut id = 0;
+    loop {
+        let (kind, value) = next_field(fields, &mut id)?;
+        if id == wanted {
+            return Some(value);
+        }
+        fields = after_value(kind, value, 0)?;
+    }
+}
+
+/// The type of a field, which is 0 at the end of its struct, and what follows. `id` is that of the field before it.
+fn next_field<'a>(fields: &'a [u8], id: &mut i64) -> Option<(u8, &'a [u8])> {
+    let (first, mut rest) = fields.split_first()?;
+    match first {
+        0 => {}
+        1..16 => (*id, rest) = number(rest)?,
+        _ => *id += i64::from(first >> 4),
+    }
+    Some((first & 15, rest))
+}
+
+/// Skips a value of a type that occurs in headers and schemas.
+fn after_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
+    match kind {
+        // Booleans, a byte, integers, and bytes with their length.
+        1 | 2 => Some(bytes),
+        3 => bytes.get(1..),
+        4..=6 => varint(bytes).map(|(_, rest)| rest),
+        8 => varint(bytes).and_then(|(length, rest)| rest.get(length as usize..)),
+        STRUCT if depth < DEEPEST => loop {
+            match next_field(bytes, &mut 0)? {
+                (0, rest) => return Some(rest),
+                (kind, value) => bytes = after_value(kind, value, depth + 1)?,
+            }
+        },
+        _ => None,
+    }
 }
 
 /// A number of variable length, its sign in the lowest bit, and what follows it.
@@ -139,6 +225,10 @@ mod tests {
 
     use super::*;
     use crate::format::parquet::{ColumnNames, ForeignReader};
+
+    fn decoded_size(header: &[u8]) -> Option<i64> {
+        claims(header).0
+    }
 
     /// A file of one page, which says that it has two gigabytes.
     fn bomb() -> Bytes {
@@ -172,14 +262,41 @@ mod tests {
     }
 
     #[test]
+    fn a_dictionary_that_claims_billions_of_values_is_refused() {
+        let numbers: ArrayRef = Arc::new(arrow_array::Int64Array::from(vec![7]));
+        let batch = RecordBatch::try_from_iter([("n", numbers)]).unwrap();
+        let mut writer = ArrowWriter::try_new(Vec::new(), batch.schema(), None).unwrap();
+        writer.write(&batch).unwrap();
+        let mut file = writer.into_inner().unwrap();
+        assert_eq!(file[10..13], [0x4c, 0x15, 2], "a dictionary of one value");
+        file.splice(12..13, [0xfe, 0xff, 0xff, 0xff, 0x0f]);
+        let mut reader = ForeignReader::open_table(Bytes::from(file)).unwrap();
+        let error = reader.next_line().unwrap_err();
+        assert!(error.message().contains("2147483647 values"), "{error}");
+    }
+
+    #[test]
+    fn columns_that_are_nested_too_deeply_are_refused() {
+        let open = |levels: usize| {
+            let (group, leaf) = (b"\x35\0\x18\x01a\x15\x02\0", b"\x15\x02\x25\0\x18\x01x\0");
+            let mut footer = b"\x15\x02\x19\xfc".to_vec();
+            push_varint(&mut footer, levels as u64 + 1);
+            footer.extend([&group.repeat(levels)[..], leaf, b"\x16\0\x19\x0c\0"].concat());
+            let length = (footer.len() as u32).to_le_bytes();
+            ForeignReader::open_table(Bytes::from(
+                [&b"PAR1"[..], &footer, &length, b"PAR1"].concat(),
+            ))
+        };
+        assert_eq!(open(64).unwrap().next_line().unwrap(), None);
+        for levels in [65, 50_000] {
+            let error = open(levels).err().unwrap();
+            assert!(error.message().contains("64 levels"), "{error}");
+        }
+    }
+
+    #[test]
     fn only_headers_of_pages_have_a_size() {
-        for other in [
-            b"PAR1".as_slice(),
-            b"",
-            &[0x15],
-            &[0x15, 0x04, 0x19, 0x1c],
-            &[0x15, 0x80],
-        ] {
+        for other in [b"PAR1".as_slice(), b"", &[0x15], &[0x15, 0x80]] {
             assert_eq!(decoded_size(other), None, "{other:?}");
         }
         assert_eq!(decoded_size(&[0x15, 0, 0x15, 0x01]), Some(-1));
