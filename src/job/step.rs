@@ -101,7 +101,7 @@ impl Tally {
     pub(super) fn add(&mut self, receipt: &Receipt) {
         self.accepted += u64::from(receipt.accepted);
         self.rejected += u64::from(receipt.rejected);
-        self.bytes += receipt.bytes;
+        self.bytes = self.bytes.saturating_add(receipt.bytes);
         self.batches += 1;
     }
 }

@@ -329,3 +329,14 @@ fn a_lane_counts_the_objects_of_its_committed_batches() {
     ]);
     assert_eq!(job.unwrap().lanes[0].objects, 9);
 }
+
+#[test]
+fn bytes_whose_sum_overflows_stay_at_the_maximum() {
+    let commit = |seq: u64| {
+        let mut receipt = receipt(0, seq, 1);
+        receipt.bytes = u64::MAX;
+        Step::Committed(0, receipt, after(seq.into()))
+    };
+    let job = after_steps(vec![commit(0), commit(1)]).unwrap();
+    assert_eq!(job.tally.bytes, u64::MAX);
+}

@@ -120,7 +120,19 @@ impl History {
     /// Reads `history.json`. `None` if it is damaged or of another version: a report can do without.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let history: History = serde_json::from_slice(bytes).ok()?;
-        (history.version == VERSION).then_some(history)
+        (history.version == VERSION && history.is_possible()).then_some(history)
+    }
+
+    /// True if no sum and no difference of its times and counts can overflow.
+    fn is_possible(&self) -> bool {
+        let is_time = |millis: i64| jiff::Timestamp::from_millisecond(millis).is_ok();
+        let is_count = |count: u64| u32::try_from(count).is_ok();
+        let is_outage = |it: &Outage| is_time(it.from) && is_time(it.to) && is_count(it.retries);
+        let is_run = |run: &RunRecord| {
+            let stages = run.stages.iter().map(|(at, _)| *at);
+            stages.chain([run.started, run.last]).all(is_time) && run.outages.iter().all(is_outage)
+        };
+        is_count(self.dropped_runs) && self.runs.len() <= MAX_RUNS && self.runs.iter().all(is_run)
     }
 
     /// The content of `history.json`.
@@ -395,5 +407,28 @@ mod tests {
             (MAX_WARNINGS, MAX_PLANS)
         );
         assert_eq!(history.warnings[0].chars().count(), LONGEST + 1);
+    }
+
+    #[test]
+    fn a_history_with_impossible_numbers_is_ignored() {
+        let changes: [fn(&mut History); 7] = [
+            |it| it.dropped_runs = u64::MAX,
+            |it| it.runs[0].started = i64::MIN,
+            |it| it.runs[0].last = i64::MAX,
+            |it| it.runs[0].stages.push((i64::MIN, String::new())),
+            |it| it.runs[0].outages[0].from = i64::MIN,
+            |it| it.runs[0].outages[0].to = i64::MAX,
+            |it| it.runs[0].outages[0].retries = u64::MAX,
+        ];
+        for (number, change) in changes.into_iter().enumerate() {
+            let mut history = History::default().with(&run(1, 1));
+            assert!(History::parse(&history.to_json().unwrap()).is_some());
+            change(&mut history);
+            assert_eq!(
+                History::parse(&history.to_json().unwrap()),
+                None,
+                "{number}"
+            );
+        }
     }
 }

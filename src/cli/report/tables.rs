@@ -212,7 +212,8 @@ pub fn tenants(tenants: &Value) -> Markup {
             text(one, "digest").chars().take(16).collect(),
         ]
     };
-    let objects: u64 = others.iter().map(|one| number(one, "objects")).sum();
+    let counts = others.iter().map(|one| number(one, "objects"));
+    let objects = counts.fold(0, u64::saturating_add);
     Table {
         title: "Tenants",
         heading: &[

@@ -252,7 +252,8 @@ impl Log {
     /// How long a process that was taken over may still write to a server; `None` if there is none.
     pub fn contest(&self) -> Option<Duration> {
         let head = self.head();
-        head.is_contested.then(|| LEASE + head.write_timeout)
+        head.is_contested
+            .then(|| LEASE.saturating_add(head.write_timeout))
     }
 
     /// The next record says that no earlier process can write any more.
@@ -266,7 +267,7 @@ impl Log {
         self.common.check_not_fenced()?;
         let (began, last) = (Instant::now(), &known.head);
         let has_rival = last.rival(own).is_some();
-        let is_recent = last.age() < LEASE + last.write_timeout + CLOCK_ERROR;
+        let is_recent = last.age() < last.write_timeout.saturating_add(LEASE + CLOCK_ERROR);
         let is_contested = (has_rival || last.is_contested) && is_recent;
         let mut head = Head {
             log: self.name.clone(),
@@ -439,5 +440,32 @@ impl Log {
         self.tidy();
         let remove = |name: &String| shelf.storage().remove(&format!("{data}/{name}"));
         blobs.iter().try_for_each(remove)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::journal::Checkpoint;
+
+    #[test]
+    fn a_log_is_taken_from_a_process_with_the_longest_time_out() {
+        let temp = tempfile::tempdir().unwrap();
+        let checkpoint = Checkpoint::open(temp.path(), temp.path(), temp.path()).unwrap();
+        let head = Head {
+            log: "jobs/a".to_owned(),
+            number: 1,
+            is_contested: true,
+            write_timeout: Duration::MAX,
+            ..Head::default()
+        };
+        checkpoint
+            .common
+            .shelf
+            .create(&head, &Folders::new())
+            .unwrap();
+        let log = checkpoint.log(&head.log);
+        log.take().unwrap();
+        assert_eq!(log.contest(), Some(Duration::MAX));
     }
 }

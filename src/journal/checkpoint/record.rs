@@ -135,7 +135,7 @@ pub(super) fn unseal(bytes: &[u8], log: &str, number: u64) -> Result<(Head, Fold
         return Err(other_version("checkpoints", (*version).into(), VERSION));
     }
     let (head, folders): (Head, Folders) = decode(body)?;
-    if head.log != log || head.number != number || number == u64::MAX {
+    if head.log != log || head.number != number || number > u64::MAX / 2 {
         return Err(damaged("it belongs to another job"));
     }
     let is_sound = |(name, folder): (&String, &Folder)| {
@@ -194,5 +194,20 @@ mod tests {
             let error = unseal(&sealed(folder, file), "jobs/a", 3).unwrap_err();
             assert_eq!(error.kind(), Kind::JournalDamaged, "{folder} {file}");
         }
+    }
+
+    #[test]
+    fn a_record_without_room_for_further_numbers_is_refused() {
+        let (log, number) = ("jobs/a".to_owned(), u64::MAX - 1);
+        let bytes = seal(
+            &Head {
+                log,
+                number,
+                ..Head::default()
+            },
+            &Folders::new(),
+        )
+        .unwrap();
+        assert!(unseal(&bytes, "jobs/a", number).is_err());
     }
 }

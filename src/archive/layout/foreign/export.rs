@@ -131,7 +131,7 @@ impl Export {
                     error.within(format_args!("`{}`", storage.path(&key).display()))
                 })?;
             if file.collection() == Some(collection) {
-                exported += file.count();
+                exported = file.count().saturating_add(exported);
                 export.files.push(key);
             }
         }
@@ -167,7 +167,8 @@ impl Export {
                 );
             }
         }
-        let expected: u64 = shards.values().map(|shard| shard.objects_exported).sum();
+        let counts = shards.values().map(|shard| shard.objects_exported);
+        let expected = counts.fold(0, u64::saturating_add);
         if expected != exported {
             self.doubts.push(format!(
                 "the export holds {} of `{}`, but says that it has {expected}",
@@ -202,4 +203,17 @@ fn read<T: serde::de::DeserializeOwned>(storage: &dyn Storage, key: &str) -> Res
         )
         .with_cause(cause)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_whose_sum_overflows_leave_a_doubt() {
+        let shards = r#"{"a":{"status":"SUCCESS","objectsExported":18446744073709551615},"b":{"status":"SUCCESS","objectsExported":2}}"#;
+        let mut export = Export::default();
+        export.judge(&serde_json::from_str(shards).unwrap(), 1);
+        assert_eq!(export.doubts.len(), 1);
+    }
 }
