@@ -1,306 +1,134 @@
-//! A deterministic mutator for fuzz tests. Every parser of external data is tested with randomly changed inputs.
+//! Fuzz targets: every parser of external data has one, with seeds that it understands.
 //!
-//! Each test runs itself again in a child process with limited memory and CPU time. So stack overflows, unlimited
-//! memory use and endless loops fail the test, like a panic. Input number `n` of a test is always the same;
-//! `ELYSIACTL_FUZZ_ONLY=n` runs only this one. `ELYSIACTL_FUZZ=n` sets the number of inputs for each test.
+//! In `cargo test` a target gets a few hundred changed seeds, always the same. `tests/scripts/fuzz` hands the same
+//! targets to libFuzzer, which is guided by coverage. A target must open no connection, start no process and touch no
+//! path that its input names.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::process::Command;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use fastrand::Rng;
 
-/// The default number of inputs for each test.
-const INPUTS: u64 = 1_500;
-/// The address space of the child process, in KiB.
-const MEMORY: u64 = 1_500_000;
-/// The maximum length of an input, except for deeply nested ones.
-const LONGEST: usize = 32 << 10;
+/// The number of changed seeds for each target in `cargo test`.
+const INPUTS: u64 = 300;
 
-/// Defines a fuzz test from its initial inputs and a parser. The parser returns true if it understood the input.
+/// Extreme numbers, separated by blanks.
+const NUMBERS: &[u8] = b"0 -0 -1 0.1 1e999 1e-999 1.7976931348623157e308 NaN 2147483648 4294967295 4294967296 \
+    9007199254740993 9223372036854775807 9223372036854775808 -9223372036854775808 -9223372036854775809 \
+    18446744073709551615 18446744073709551616";
+
+/// Odd values, letters, dates and binary numbers, separated by blanks.
+const ODD: &[u8] = b"null true Infinity \"\" \"x\" [] {} [[]] [{}] [null] [1,[2]] {\"a\":1} {\"\":{}} \
+    \\ud800 \\u0000 \xc3\xa9 \xf0\x9f\x8e\x89 \xef\xbb\xbf /../ %2f \r\n 9999-12-31T23:59:60-23:59 0000-01-01 \
+    \xff\xff\xff\xff \xfe\xff\xff\xff\x0f \xff\xff\xff\xff\xff\xff\xff\x7f \xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
+
+/// Defines a fuzz target from its seeds and a parser. The parser returns true if it understood the input.
 macro_rules! fuzz {
-    ($name:ident, $corpus:expr, $parse:expr) => {
-        #[test]
-        fn $name() {
-            let path = concat!(module_path!(), "::", stringify!($name));
-            crate::fuzz::run(path, || $corpus, || $parse);
+    ($name:ident, $seeds:expr, $parse:expr) => {
+        mod $name {
+            use super::*;
+
+            #[test]
+            fn fuzz_target() {
+                crate::fuzz::run($seeds, $parse);
+            }
         }
     };
 }
 pub(crate) use fuzz;
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
+/// A parser of text as one of bytes.
+pub(crate) fn of_text(mut parse: impl FnMut(&str) -> bool) -> impl FnMut(&[u8]) -> bool {
+    move |input| parse(&String::from_utf8_lossy(input))
 }
 
-/// Runs the inputs if this is the child process; otherwise starts the child and checks its result.
-pub(crate) fn run<P: FnMut(&[u8]) -> bool>(
-    path: &str,
-    corpus: impl FnOnce() -> Vec<Vec<u8>>,
-    parser: impl FnOnce() -> P,
+pub(crate) fn run(
+    seeds: impl IntoIterator<Item: AsRef<[u8]>>,
+    mut parse: impl FnMut(&[u8]) -> bool,
 ) {
-    let test = path.split_once("::").map_or(path, |(_, test)| test);
-    let inputs = number("ELYSIACTL_FUZZ").unwrap_or(INPUTS);
-    match std::env::var("ELYSIACTL_FUZZ_CHILD") {
-        Ok(named) if named == test => work(test, &corpus(), parser(), inputs),
-        _ => watch(test, inputs),
+    let seeds: Vec<Vec<u8>> = seeds.into_iter().map(|it| it.as_ref().to_vec()).collect();
+    let understood = seeds.iter().filter(|seed| parse(seed)).count();
+    assert!(understood > 0, "no seed is understood");
+    #[cfg(fuzzing)]
+    if std::env::var_os("BOLERO_LIBFUZZER_ARGS").is_some() {
+        eprintln!("{understood} of {} seeds are understood", seeds.len());
+        return guided(&seeds, &mut parse);
+    }
+    (0..INPUTS).for_each(|number| parse_changed(number, &seeds, &mut parse));
+}
+
+#[allow(clippy::print_stderr)] // a part of the message of a failed test
+fn parse_changed(number: u64, seeds: &[Vec<u8>], parse: &mut dyn FnMut(&[u8]) -> bool) {
+    let input = changed(number, seeds);
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| parse(&input))) {
+        eprintln!("changed input: {}", input.escape_ascii());
+        resume_unwind(panic);
     }
 }
 
-fn watch(test: &str, inputs: u64) {
-    let program = std::env::current_exe().unwrap();
-    // Long enough for a slow machine and an unoptimised build; an endless loop still exceeds it.
-    let seconds = 120 + inputs / 500;
-    let limits = format!("ulimit -v {MEMORY} && ulimit -t {seconds} && exec \"$0\" \"$@\"");
-    let output = Command::new("sh")
-        .args(["-c", &limits])
-        .arg(program)
-        .args([test, "--exact", "--nocapture"])
-        .env("ELYSIACTL_FUZZ_CHILD", test)
-        .env("RUST_BACKTRACE", "0")
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&output.stdout);
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    let summary = said.lines().find(|line| line.contains("inputs were taken"));
-    assert!(
-        output.status.success() && summary.is_some(),
-        "{test}: {}\n{said}\n{complaint}",
-        output.status
-    );
-    println_summary(summary.unwrap_or_default());
+fn words(list: &[u8]) -> Vec<&[u8]> {
+    list.split(|byte| *byte == b' ').collect()
 }
 
-fn work(test: &str, corpus: &[Vec<u8>], mut parse: impl FnMut(&[u8]) -> bool, inputs: u64) {
-    assert!(!corpus.is_empty());
-    let understood = corpus.iter().filter(|input| parse(input)).count();
-    assert!(understood > 0, "no input to begin with is understood");
-    let only = number("ELYSIACTL_FUZZ_ONLY");
-    let (first, last) = only.map_or((0, inputs), |one| (one, one + 1));
-    let mut still_understood = 0u64;
-    for seed in first..last {
-        let input = mutated(seed, corpus);
-        match catch_unwind(AssertUnwindSafe(|| parse(&input))) {
-            Ok(is_understood) => still_understood += u64::from(is_understood),
-            Err(_) => panic!(
-                "{test} panics over input {seed}: {}",
-                input[..input.len().min(4096)].escape_ascii()
-            ),
+/// Runs libFuzzer in the current folder, and ends the process.
+#[cfg(fuzzing)]
+fn guided(seeds: &[Vec<u8>], parse: &mut dyn FnMut(&[u8]) -> bool) {
+    for (number, seed) in seeds.iter().enumerate() {
+        std::fs::write(format!("corpus/seed-{number}"), seed).unwrap();
+    }
+    let line = |token: &[u8]| {
+        let bytes: String = token.iter().map(|byte| format!("\\x{byte:02x}")).collect();
+        format!("\"{bytes}\"\n")
+    };
+    let dictionary: String = [NUMBERS, ODD]
+        .into_iter()
+        .flat_map(words)
+        .map(line)
+        .collect();
+    std::fs::write("dictionary", dictionary).unwrap();
+    let mut parse = AssertUnwindSafe(parse);
+    bolero::check!().for_each(move |input: &[u8]| {
+        // The time limit of libFuzzer works only on the main thread.
+        let start = std::time::Instant::now();
+        // libFuzzer hardly ever replaces a whole number, so an input that is understood is also changed in our way.
+        if (*parse)(input) {
+            parse_changed(crc32fast::hash(input).into(), &[input.to_vec()], *parse);
         }
-    }
-    assert!(
-        only.is_some() || still_understood > 0,
-        "the mutator leaves nothing that is understood"
-    );
-    println_summary(&format!(
-        "{test}: {inputs} inputs were taken, {still_understood} understood"
-    ));
+        assert!(start.elapsed().as_secs() < 10, "the input takes too long");
+    });
 }
 
-#[allow(clippy::print_stdout)] // what a test was worth, shown by `--nocapture`
-fn println_summary(summary: &str) {
-    std::io::Write::write_all(&mut std::io::stdout(), format!("\n{summary}\n").as_bytes()).unwrap();
-}
-
-/// The input with this number.
-pub(crate) fn mutated(seed: u64, corpus: &[Vec<u8>]) -> Vec<u8> {
-    let mut rng = Rng::with_seed(seed);
-    let mut input = corpus[rng.usize(..corpus.len())].clone();
-    for _ in 0..rng.usize(1..5) {
-        change(&mut input, corpus, &mut rng);
-        input.truncate(LONGEST);
+/// The input with this number: a seed in which one number is nested deeply, or a few places are replaced.
+fn changed(number: u64, seeds: &[Vec<u8>]) -> Vec<u8> {
+    let mut rng = Rng::with_seed(number);
+    let mut input = seeds[rng.usize(..seeds.len())].clone();
+    if let Some(levels) = [126, 127, 128, 20_000].get(number as usize % 10_000 / 4) {
+        let (open, close) =
+            [("[", "]"), ("{\"a\":", "}"), ("{a:", "}"), ("(", ")")][number as usize % 4];
+        let nested = open.repeat(*levels) + "1" + &close.repeat(*levels);
+        input.splice(digits(&input, &mut rng), nested.into_bytes());
+        return input;
     }
-    if rng.usize(..400) == 0 {
-        nest(&mut input, &mut rng);
+    for _ in 0..rng.usize(1..3) {
+        let (at, byte) = (rng.usize(..=input.len()), [rng.u8(..)]);
+        let [extreme, odd] = [NUMBERS, ODD].map(|list| rng.choice(words(list)).unwrap());
+        let (old, new) = match rng.u8(..6) {
+            0..3 => (digits(&input, &mut rng), extreme),
+            3 => (digits(&input, &mut rng), odd),
+            4 => (at..input.len().min(at + rng.usize(..=odd.len())), odd),
+            _ => (at..input.len().min(at + 1), &byte[..]),
+        };
+        input.splice(old, new.iter().copied());
     }
     input
 }
 
-const NUMBERS: [&str; 18] = [
-    "0",
-    "-0",
-    "-1",
-    "1e999",
-    "-1e999",
-    "1e-999",
-    "9223372036854775807",
-    "9223372036854775808",
-    "-9223372036854775808",
-    "-9223372036854775809",
-    "18446744073709551615",
-    "18446744073709551616",
-    "4294967295",
-    "4294967296",
-    "2147483648",
-    "NaN",
-    "1.7976931348623157e308",
-    "0.1",
-];
-
-const VALUES: [&str; 16] = [
-    "null",
-    "true",
-    "\"\"",
-    "\"x\"",
-    "[]",
-    "{}",
-    "[[]]",
-    "[{}]",
-    "{\"a\":1}",
-    "[null]",
-    "\"\\ud800\"",
-    "\"\\u0000\"",
-    "\"é/../%2f\"",
-    "[1,[2]]",
-    "{\"\":{}}",
-    "-1",
-];
-
-fn change(input: &mut Vec<u8>, corpus: &[Vec<u8>], rng: &mut Rng) {
-    match rng.u8(..12) {
-        0 => flip(input, rng),
-        1 => input.truncate(rng.usize(..=input.len())),
-        2 => splice(input, &corpus[rng.usize(..corpus.len())], rng),
-        3 => repeat(input, rng),
-        4 => insert(input, rng),
-        5 => extreme_bytes(input, rng),
-        6 | 7 => replace_number(input, rng),
-        8 | 9 => replace_value(input, rng),
-        10 => remove(input, rng),
-        _ => swap_delimiter(input, rng),
-    }
-}
-
-fn flip(input: &mut [u8], rng: &mut Rng) {
-    if !input.is_empty() {
-        let at = rng.usize(..input.len());
-        input[at] ^= 1 << rng.u8(..8);
-    }
-}
-
-fn splice(input: &mut Vec<u8>, other: &[u8], rng: &mut Rng) {
-    let (at, from) = (rng.usize(..=input.len()), rng.usize(..=other.len()));
-    let to = rng.usize(from..=other.len());
-    match rng.bool() {
-        true => drop(input.splice(at..at, other[from..to].iter().copied())),
-        false => {
-            input.truncate(at);
-            input.extend_from_slice(&other[from..]);
-        }
-    }
-}
-
-/// Repeats a section of the input. Between commas it is a member or an element.
-fn repeat(input: &mut Vec<u8>, rng: &mut Rng) {
-    let commas: Vec<usize> = (0..input.len()).filter(|at| input[*at] == b',').collect();
-    let (from, to) = match commas.len() {
-        0 | 1 => (rng.usize(..=input.len()), input.len()),
-        count => {
-            let first = rng.usize(..count - 1);
-            (commas[first], commas[rng.usize(first + 1..count)])
-        }
-    };
-    let piece = input[from..to].to_vec();
-    for _ in 0..rng.usize(1..4) {
-        input.splice(to..to, piece.iter().copied());
-    }
-}
-
-fn insert(input: &mut Vec<u8>, rng: &mut Rng) {
-    let at = rng.usize(..=input.len());
-    let bytes: Vec<u8> = (0..rng.usize(1..6)).map(|_| rng.u8(..)).collect();
-    input.splice(at..at, bytes);
-}
-
-fn remove(input: &mut Vec<u8>, rng: &mut Rng) {
-    let from = rng.usize(..=input.len());
-    let to = input.len().min(from + rng.usize(..20));
-    input.drain(from..to);
-}
-
-/// Overwrites bytes with a huge number in little-endian, big-endian or varint form. They may be a length.
-fn extreme_bytes(input: &mut [u8], rng: &mut Rng) {
-    let mut number = match rng.u8(..4) {
-        0 => u64::MAX,
-        1 => i64::MAX as u64,
-        2 => u64::from(u32::MAX),
-        _ => rng.u64(..) >> rng.u32(..64),
-    };
-    let mut bytes = match rng.u8(..3) {
-        0 => number.to_le_bytes().to_vec(),
-        1 => number.to_be_bytes().to_vec(),
-        _ => {
-            let mut varint = Vec::new();
-            while number >= 0x80 {
-                varint.push(number as u8 | 0x80);
-                number >>= 7;
-            }
-            varint.push(number as u8);
-            varint
-        }
-    };
-    bytes.truncate([1, 2, 4, 10][rng.usize(..4)]);
-    let at = rng.usize(..=input.len());
-    for (place, byte) in input[at..].iter_mut().zip(bytes) {
-        *place = byte;
-    }
-}
-
-/// The range of consecutive bytes that match `is_part`, after a random position.
-fn stretch(input: &[u8], rng: &mut Rng, is_part: impl Fn(u8) -> bool) -> Option<(usize, usize)> {
-    let from = rng.usize(..=input.len());
-    let begin = from + input[from..].iter().position(|byte| is_part(*byte))?;
-    let length = input[begin..].iter().position(|byte| !is_part(*byte));
-    Some((begin, length.map_or(input.len(), |length| begin + length)))
-}
-
-fn replace_number(input: &mut Vec<u8>, rng: &mut Rng) {
-    let number = NUMBERS[rng.usize(..NUMBERS.len())].bytes();
-    if let Some((from, to)) = stretch(input, rng, |byte| byte.is_ascii_digit()) {
-        input.splice(from..to, number);
-    }
-}
-
-/// The range of the value after a colon, if there is one after a random position.
-fn value(input: &[u8], rng: &mut Rng) -> Option<(usize, usize)> {
-    let from = rng.usize(..=input.len());
-    let begin = from + input[from..].iter().position(|byte| *byte == b':')? + 1;
-    let mut depth = 0usize;
-    let mut is_text = false;
-    for (at, byte) in input.iter().enumerate().skip(begin) {
-        match byte {
-            b'"' => is_text = !is_text,
-            _ if is_text => {}
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' | b',' if depth == 0 => return Some((begin, at)),
-            b'}' | b']' => depth -= 1,
-            _ => {}
-        }
-    }
-    None
-}
-
-fn replace_value(input: &mut Vec<u8>, rng: &mut Rng) {
-    let new = VALUES[rng.usize(..VALUES.len())].bytes();
-    if let Some((from, to)) = value(input, rng) {
-        input.splice(from..to, new);
-    }
-}
-
-fn swap_delimiter(input: &mut [u8], rng: &mut Rng) {
-    const DELIMITERS: &[u8] = b"{}[]\",:\n\\'=/#%@";
-    if let Some((at, _)) = stretch(input, rng, |byte| DELIMITERS.contains(&byte)) {
-        input[at] = DELIMITERS[rng.usize(..DELIMITERS.len())];
-    }
-}
-
-/// Nests a value deeply: close to the limit, or far beyond it.
-fn nest(input: &mut Vec<u8>, rng: &mut Rng) {
-    let levels = [100, 126, 127, 128, 129, 1_000, 60_000][rng.usize(..7)];
-    let (open, close) = [("[", "]"), ("{\"a\":", "}"), ("{a:", "}"), ("(", ")")][rng.usize(..4)];
-    let (from, to) = value(input, rng).unwrap_or((0, input.len()));
-    let inner = String::from_utf8_lossy(&input[from..to]).into_owned();
-    let nested = open.repeat(levels) + &inner + &close.repeat(levels);
-    input.splice(from..to, nested.into_bytes());
+/// The place of any number after a colon, a bracket, a comma or a blank; without one, that of any byte.
+fn digits(input: &[u8], rng: &mut Rng) -> std::ops::Range<usize> {
+    let is_start = |at: &usize| b":[, ".contains(&input[at - 1]) && input[*at].is_ascii_digit();
+    let starts: Vec<usize> = (1..input.len()).filter(is_start).collect();
+    let start = rng.choice(starts).unwrap_or(rng.usize(..=input.len()));
+    let digits = input[start..].iter().take_while(|it| it.is_ascii_digit());
+    start..input.len().min(start + digits.count().max(1))
 }
 
 /// The files with at most `most` bytes in a folder of recordings beside the repository. Without that folder the

@@ -7,6 +7,8 @@ mod access;
 mod beacon;
 mod definitions;
 mod filter;
+#[cfg(test)]
+mod fuzz_tests;
 mod ids;
 mod json;
 mod object_id;

@@ -244,4 +244,28 @@ mod tests {
         let read: Result<Vec<_>> = index(stored).after(None).collect();
         assert_eq!(read.unwrap_err().kind(), Kind::Difference);
     }
+
+    fn with_checksum(body: &[u8]) -> Vec<u8> {
+        [body, blake3::hash(body).as_bytes()].concat()
+    }
+
+    fn bodies() -> [Vec<u8>; 1] {
+        let entry = |tenant: &str| Indexed {
+            key: Key::of(ObjectId::from_u128(7)).in_tenant(&Tenant::named(tenant)),
+            updated: 5,
+            hash: [1; 32],
+        };
+        let bytes = encode(&["", "a", "a", "é"].map(entry)).unwrap();
+        [bytes[..bytes.len() - 32].to_vec()]
+    }
+
+    fn read_index(body: &[u8]) -> bool {
+        let Some(entries) = decode(&with_checksum(body)) else {
+            return false;
+        };
+        assert_eq!(decode(&encode(&entries).unwrap()), Some(entries));
+        true
+    }
+
+    crate::fuzz::fuzz!(indexes, bodies(), read_index);
 }

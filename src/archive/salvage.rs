@@ -399,3 +399,31 @@ fn all_of(mut unit: Box<dyn UnitReader>) -> Result<Vec<Taken>> {
         all.push(taken);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::tests::fuzz::{holding, our_document};
+
+    /// Whole documents, and ones without their end.
+    fn documents() -> Vec<Vec<u8>> {
+        let whole = Codec::ALL.map(our_document);
+        let cut = whole.iter().map(|it| it[..it.len() - 200].to_vec());
+        cut.chain(whole.clone()).collect()
+    }
+
+    fn read_remains(input: &[u8]) -> bool {
+        let at = Location::new(&holding("document", input), "document");
+        let Ok(mut damaged) = Damaged::open(&at) else {
+            return false;
+        };
+        let mut saved = 0;
+        while let Ok(Some(block)) = damaged.next() {
+            saved += block.count();
+        }
+        let _ = (damaged.lost(saved), damaged.ending(BTreeSet::new()));
+        saved > 0
+    }
+
+    crate::fuzz::fuzz!(damaged_documents, documents(), read_remains);
+}

@@ -17,6 +17,8 @@
 mod cache;
 mod drill;
 mod entry;
+#[cfg(test)]
+mod fuzz_tests;
 mod mark;
 mod readers;
 mod removal;

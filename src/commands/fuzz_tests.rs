@@ -1,8 +1,12 @@
-//! Fuzz tests for schema patches and recorded definitions.
+//! Fuzzes schema patches, definitions, and what jobs record.
 
 use super::Reshape;
+use super::identity::Marks;
+use super::request::{
+    BackupOptions, ClearOptions, CopyOptions, Limits, Request, RestoreOptions, Work,
+};
 use crate::fuzz::fuzz;
-use crate::model::Definition;
+use crate::model::{CollectionName, Definition};
 
 const DEFINITION: &str = r#"{"class":"A","replicationConfig":{"factor":1},"shardingConfig":{"desiredCount":1,"actualCount":1},"multiTenancyConfig":{"enabled":false},"properties":[{"name":"t","dataType":["text"]}]}"#;
 const KEPT: &str = r#"{"version":1,"definition":{"class":"A"},"tenants":[{"name":"a","status":"HOT"}],"incarnation":{"shards":["x"]},"witnesses":[]}"#;
@@ -13,6 +17,9 @@ const PATCH: &str =
 fn reshape(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input).into_owned();
     let _ = crate::commands::obligations::definition::definition_in(&text);
+    for definition in Definition::all_in(&text).unwrap_or_default() {
+        let _ = (definition.translated(), definition.check_type_lists());
+    }
     let known = Definition::parse(DEFINITION.to_owned()).unwrap();
     let patch = serde_json::from_slice(input).ok();
     let reshape = |patch| Reshape {
@@ -28,10 +35,30 @@ fn reshape(input: &[u8]) -> bool {
     patched | changed
 }
 
-fuzz!(
-    patches_and_definitions,
-    [DEFINITION, KEPT, PATCH]
-        .map(|text| text.as_bytes().to_vec())
-        .to_vec(),
-    reshape
-);
+fuzz!(patches_and_definitions, [DEFINITION, KEPT, PATCH], reshape);
+
+fn records() -> Vec<String> {
+    let name = || CollectionName::parse("A").unwrap();
+    let works = [
+        Work::Backup(vec![BackupOptions::new(name(), "/backups")]),
+        Work::Restore(vec![RestoreOptions::new("/backups/a")]),
+        Work::Copy(vec![CopyOptions::new(name(), name())]),
+        Work::Clear(vec![ClearOptions::new(name())]),
+    ];
+    let request = |work| serde_json::to_string(&Request::new(work, Limits::default())).unwrap();
+    let marks = Marks::of_shards(vec!["a".to_owned()]).to_text().unwrap();
+    works.into_iter().map(request).chain([marks]).collect()
+}
+
+/// Reads the input as `request.json` and as `identity.json`.
+fn read_record(input: &[u8]) -> bool {
+    let marks = Marks::parse(&String::from_utf8_lossy(input));
+    let request = Request::load("job".as_ref(), |_| Ok(Some(input.to_vec())));
+    let Ok(Some(request)) = request else {
+        return marks.map(|mut marks| marks.add([])).is_ok();
+    };
+    let _ = (request.work.needs(), request.check_for_checkpoint());
+    true
+}
+
+fuzz!(requests_and_identities, records(), read_record);

@@ -352,4 +352,26 @@ mod tests {
             [(key("", 1), Version::Updated(5))]
         );
     }
+
+    fn bodies() -> [Vec<u8>; 1] {
+        let entries = [("", 1), ("a", 1), ("a", 2)]
+            .map(|(tenant, id)| (key(tenant, id), Version::Updated(5)));
+        [encode(&entries).unwrap().split_off(HEAD)]
+    }
+
+    /// Reads a file with the input as two runs with correct checksums, and as a torn end.
+    fn reader() -> impl FnMut(&[u8]) -> bool {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        move |body: &[u8]| {
+            let (length, checksum) = ((body.len() as u32).to_le_bytes(), blake3::hash(body));
+            let run = [&length[..], &checksum.as_bytes()[..8], body].concat();
+            std::fs::write(file.path(), [&run[..], &run, body].concat()).unwrap();
+            if let Some(entries) = decode(body) {
+                assert_eq!(decode(&encode(&entries).unwrap()[HEAD..]), Some(entries));
+            }
+            !all(Versions::open(file.path()).unwrap().between(None, None)).is_empty()
+        }
+    }
+
+    crate::fuzz::fuzz!(versions_of_objects, bodies(), reader());
 }

@@ -368,4 +368,27 @@ mod tests {
             );
         }
     }
+
+    /// An address must mean the same after it was stored as a path. No storage is opened.
+    fn read_location(text: &str) -> bool {
+        let Ok(parsed) = Destination::parse(text) else {
+            return false;
+        };
+        if parsed.is_remote() {
+            let again = Destination::parse(parsed.path().to_str().unwrap()).unwrap();
+            assert_eq!(again.path().as_os_str(), parsed.path().as_os_str());
+        }
+        parsed.into_folder().is_ok()
+    }
+
+    crate::fuzz::fuzz!(
+        locations,
+        [
+            "S3://bucket/a/b/",
+            "az://box",
+            "file://localhost/srv/out",
+            "./a:b"
+        ],
+        crate::fuzz::of_text(read_location)
+    );
 }

@@ -15,12 +15,13 @@ use crate::weaviate::api::schema::{
     with_automation,
 };
 use crate::weaviate::api::tenant_states;
-use crate::weaviate::http::reply::Reply;
+use crate::weaviate::http::reply::{Reply, parse_retry_after};
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::search_page::{FoundPage, Scratch};
 use crate::weaviate::references::with_name;
 use crate::weaviate::wire::protobuf::Add;
 use crate::weaviate::write::outcomes::{of_grpc, of_rest};
+use crate::weaviate::write::reasons::reason_of;
 use crate::weaviate::write::request::{Language, Request, RequestWriter, Requirements};
 
 const LIST: &str = r#"{"objects":[{"class":"A","creationTimeUnix":1,"id":"00000000-0000-0000-0000-000000000007","lastUpdateTimeUnix":2,
@@ -222,7 +223,7 @@ fn errors() -> Vec<Vec<u8>> {
         r#"{"code":602,"message":"x in body is required"}"#,
         r#"{"errorCode":"USAGE_LIMIT_EXCEEDED"}"#,
         r#"{"data":{"Aggregate":{"t0":[{"meta":{"count":7}}]}},"errors":[{"message":"m"}]}"#,
-        "<html><body>502</body></html>",
+        "<html><title>Sign in</title><body>502</body></html>",
         "1.40.0-dev",
         "Wed, 21 Oct 2015 07:28:00 GMT",
         "120",
@@ -247,7 +248,8 @@ fn read_error(input: &[u8]) -> bool {
     };
     let words = reply.words();
     let text = String::from_utf8_lossy(input);
-    let _ = version_numbers(&text);
+    let _ = (version_numbers(&text), reason_of(&text));
+    let _ = parse_retry_after(&text, Some(std::time::UNIX_EPOCH));
     !words.is_empty() && serde_json::from_slice::<Value>(input).is_ok()
 }
 

@@ -196,3 +196,23 @@ fn passphrase_in(text: &str, path: &Path) -> Result<SecretString> {
 fn unusable(path: &Path, why: &str) -> Error {
     Error::new(Kind::Usage, format!("`{}` {why}", path.display()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn files() -> [String; 3] {
+        let key = PrivateKey::new();
+        let file = secrecy::ExposeSecret::expose_secret(&key.file()).to_owned();
+        [file, key.public(), "\nfour words or so\n".to_owned()]
+    }
+
+    fn read_key_file(text: &str) -> bool {
+        let path = Path::new("file");
+        keys_in(text, path).is_ok_and(|keys| !keys.is_empty())
+            | passphrase_in(text, path).is_ok()
+            | super::super::public_key(text).is_ok()
+    }
+
+    crate::fuzz::fuzz!(key_files, files(), crate::fuzz::of_text(read_key_file));
+}

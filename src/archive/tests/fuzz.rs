@@ -1,11 +1,14 @@
-//! Documents, headers and tables of contents with random changes; they are sealed again where a wrong seal would hide
-//! later checks.
+//! Fuzzes documents and the files that describe folders. They are sealed again where a wrong seal would hide later
+//! checks.
 
+use serde_json::Value;
+
+use super::memory::{Files, Memory};
 use super::*;
 use crate::archive::header::unpatch;
-use crate::archive::layout::Location;
 use crate::archive::layout::document::bytes as document;
-use crate::archive::layout::foreign::{Reading, Survey};
+use crate::archive::reseal::reseal_in;
+use crate::archive::trailer::{hex, seal};
 use crate::fuzz::{fuzz, shared};
 
 const FOREIGN: &str = r#"{"metadata":{"version":"1.0","timestamp":"2026-02-01T10:30:00","collection":"Article","type":"full","object_count":2},
@@ -14,111 +17,251 @@ const FOREIGN: &str = r#"{"metadata":{"version":"1.0","timestamp":"2026-02-01T10
 "objects":[{"id":"00000000-0000-0000-0000-000000000001","class":"Article","properties":{"count":1,"nested":{"a":[1.5]}},"vector":[1,2]},
 {"id":"00000000-0000-0000-0000-000000000002","tenant":"a","class":"article","vectors":{"x":[[1],[2]]},"creationTimeUnix":5}],"object_count":2}"#;
 
-fn documents() -> Vec<Vec<u8>> {
-    let temp = tempfile::tempdir().unwrap();
-    let mut corpus = vec![FOREIGN.as_bytes().to_vec()];
-    for codec in Codec::ALL {
-        corpus.push(codec.compress(FOREIGN.as_bytes()).unwrap());
-        let ours = make(temp.path(), Format::Json, codec, 12, 5);
-        corpus.push(std::fs::read(&ours).unwrap());
-        std::fs::remove_file(ours).unwrap();
-    }
-    corpus.extend(shared("inputs", 8 << 10));
-    corpus
+/// A storage with one file.
+pub(in crate::archive) fn holding(key: &str, bytes: &[u8]) -> Arc<dyn Storage> {
+    Arc::new(Memory::of([(key.to_owned(), bytes.to_vec())].into()))
 }
 
-/// Opens the archive at `path` and reads all of it, as a verification and a restore do.
-fn read_whole(path: &Path) -> bool {
-    let Ok(archive) = Archive::open(path) else {
+/// The name and the files of a small archive.
+fn made(format: Format, codec: Codec) -> (String, Files) {
+    let (memory, objects) = (Memory::default(), Vec::from_iter((0..7).map(object)));
+    let path = make_in(Arc::new(memory.clone()), format, codec, &objects, 4);
+    (path.display().to_string(), memory.files())
+}
+
+pub(in crate::archive) fn our_document(codec: Codec) -> Vec<u8> {
+    let (name, mut files) = made(Format::Json, codec);
+    files.remove(&name).unwrap()
+}
+
+fn documents() -> Vec<Vec<u8>> {
+    let foreign = Codec::ALL.map(|codec| codec.compress(FOREIGN.as_bytes()).unwrap());
+    let seeds = foreign.into_iter().chain(Codec::ALL.map(our_document));
+    seeds.chain(shared("inputs", 8 << 10)).collect()
+}
+
+/// Opens an archive and reads all of it, as a verification and a restore do.
+pub(in crate::archive) fn read_whole(storage: &Arc<dyn Storage>, key: &str, told: &Told) -> bool {
+    let Ok(archive) = Archive::find(storage.clone(), key, told) else {
         return false;
     };
-    let verified = archive.verify().is_ok();
-    let _ = (
-        archive.warnings(),
-        archive.tenants(),
-        archive.object_count(),
-    );
-    verified & read_all(&archive, BUDGET).is_ok()
-}
-
-fn reader_of_documents() -> impl FnMut(&[u8]) -> bool {
-    let temp = tempfile::tempdir().unwrap();
-    move |input: &[u8]| {
-        let path = temp.path().join("document");
-        std::fs::write(&path, input).unwrap();
-        let storage: Arc<dyn Storage> = Arc::new(Local::at(temp.path()));
-        let _ = Survey::of(&Location::new(&storage, "document"), &Reading::default());
-        let _ = document::recover_header(&*storage, "document");
-        read_whole(&path)
+    let _ = (archive.warnings(), archive.source().even_lanes(3));
+    let (verdict, objects) = (archive.verify(), read_all(&archive, BUDGET));
+    if let Ok(verdict) = &verdict {
+        assert_eq!(verdict.object_count, archive.object_count());
     }
+    verdict.is_ok() && objects.is_ok()
 }
 
-fuzz!(documents_of_anybody, documents(), reader_of_documents());
+fn read_document(input: &[u8]) -> bool {
+    let storage = holding("document", input);
+    let _ = document::recover_header(&*storage, "document");
+    read_whole(&storage, "document", &Told::default())
+}
 
-fn contents() -> Vec<Vec<u8>> {
-    let temp = tempfile::tempdir().unwrap();
-    let archive = Archive::open(&make(temp.path(), Format::Json, Codec::None, 12, 5)).unwrap();
+fuzz!(documents_of_anybody, documents(), read_document);
+
+/// A document that has got new checksums must be undamaged.
+fn reseal_document(input: &[u8]) -> bool {
+    let storage = holding("document", input);
+    let Ok(sealed) = now(reseal_in(storage.clone(), "document")) else {
+        return false;
+    };
+    let verdict = Archive::open_in(storage, "document").unwrap().verify();
+    assert_eq!(verdict.unwrap().object_count, sealed.object_count);
+    true
+}
+
+fuzz!(resealed_documents, documents(), reseal_document);
+
+fn plain_document() -> Archive {
+    Archive::open_in(holding("document", &our_document(Codec::None)), "document").unwrap()
+}
+
+fn contents() -> [String; 2] {
+    let archive = plain_document();
     let members = archive.trailer().unwrap().members().unwrap();
-    let header = archive.header().metadata(true);
-    vec![format!("{{{members}}}").into_bytes(), header.into_bytes()]
+    [format!("{{{members}}}"), archive.header().metadata(true)]
 }
 
 /// Reads a document with a changed table of contents and a matching seal.
 fn reader_of_contents() -> impl FnMut(&[u8]) -> bool {
-    let temp = tempfile::tempdir().unwrap();
-    let path = make(temp.path(), Format::Json, Codec::None, 12, 5);
-    let archive = Archive::open(&path).unwrap();
+    let (archive, whole) = (plain_document(), our_document(Codec::None));
     let head = document::head(Codec::None, archive.header(), true);
     let last = archive.trailer().unwrap().integrity.frames.last().unwrap();
     let end = last.offset + last.length;
-    let whole = std::fs::read(&path).unwrap();
     move |input: &[u8]| {
-        let mut bytes = input.to_vec();
-        unpatch(&mut bytes);
-        let Ok(text) = std::str::from_utf8(input) else {
-            return false;
-        };
-        let header = Header::parse(text, definition()).is_ok();
-        let Ok(trailer) = Trailer::parse(text) else {
+        unpatch(&mut input.to_vec());
+        let text = String::from_utf8_lossy(input);
+        let header = Header::parse(&text, definition()).is_ok();
+        let Ok(trailer) = Trailer::parse(&text) else {
             return header;
         };
         let (tail, _) = document::tail(Codec::None, &head, &trailer, end).unwrap();
-        let path = temp.path().join("sealed.json");
-        std::fs::write(&path, [&whole[..end as usize], &tail].concat()).unwrap();
-        read_whole(&path) | header
+        let storage = holding("document", &[&whole[..end as usize], &tail].concat());
+        read_whole(&storage, "document", &Told::default()) | header
     }
 }
 
 fuzz!(contents_behind_their_seal, contents(), reader_of_contents());
 
-fn folders() -> Vec<Vec<u8>> {
-    let temp = tempfile::tempdir().unwrap();
-    let folder = make(temp.path(), Format::Jsonl, Codec::Zstd, 12, 5);
-    let files = ["manifest.json", "metadata.json", "schema.json"];
-    files
-        .iter()
-        .map(|name| std::fs::read(folder.join(name)).unwrap())
-        .collect()
+/// Folder archives in which one file at a time is replaced. The first byte of an input chooses the file.
+struct Folders {
+    /// The manifests lack their seals.
+    files: Files,
+    /// The files that describe the archives.
+    keys: Vec<String>,
+    is_version_2: bool,
 }
 
-/// Replaces the file of the folder that the input resembles, and leaves the others unchanged.
-fn reader_of_folders() -> impl FnMut(&[u8]) -> bool {
-    let temp = tempfile::tempdir().unwrap();
-    let folder = make(temp.path(), Format::Jsonl, Codec::Zstd, 12, 5);
-    let starts = [
-        ("manifest.json", &b"{\"ver"[..]),
-        ("metadata.json", b"{\"met"),
-    ];
-    move |input: &[u8]| {
-        let named = starts.iter().find(|(_, start)| input.starts_with(start));
-        assert!(temp.path().exists());
-        let path = folder.join(named.map_or("schema.json", |(name, _)| name));
-        let before = std::fs::read(&path).unwrap();
-        std::fs::write(&path, input).unwrap();
-        let is_read = read_whole(&folder);
-        std::fs::write(&path, before).unwrap();
-        is_read
+impl Folders {
+    fn of(mut files: Files, is_version_2: bool) -> Self {
+        for (_, manifest) in files
+            .iter_mut()
+            .filter(|it| it.0.ends_with("/manifest.json"))
+        {
+            manifest.truncate(memchr::memmem::rfind(manifest, b",\"seal\":").unwrap());
+            manifest.push(b'}');
+        }
+        let keys = files.keys().filter(|key| !key.contains("/objects."));
+        Folders {
+            keys: keys.cloned().collect(),
+            files,
+            is_version_2,
+        }
+    }
+
+    fn version_1() -> Self {
+        Folders::of(made(Format::Jsonl, Codec::None).1, false)
+    }
+
+    /// A base, and a differential that keeps two of its objects, changes two, deletes two and adds one.
+    fn version_2() -> Self {
+        let (memory, temp) = (Memory::default(), tempfile::tempdir().unwrap());
+        let storage: Arc<dyn Storage> = Arc::new(memory.clone());
+        let write = |base: Option<Base>, workspace: Workspace, numbers: &[u64]| {
+            let features = Features {
+                series: Some("series".to_owned()),
+                base,
+                encryption: None,
+            };
+            let plain = unfinished(storage.clone(), Format::Jsonl, Codec::None);
+            let opening =
+                Opening::new(plain.header(), ("jsonl", Codec::None), features, Vec::new());
+            workspace.save("created", &true).unwrap();
+            let archive =
+                UnfinishedArchive::of_opening(storage.clone(), opening.unwrap(), Some(workspace))
+                    .unwrap();
+            let objects: Vec<Object> = numbers.iter().copied().map(object).collect();
+            let receipts = write_all(
+                &archive.create(SinkOptions::default()).unwrap(),
+                &objects,
+                3,
+            );
+            archive.seal(&refs(&receipts), &ending(), true).unwrap();
+            archive.publish().unwrap();
+            Archive::open_in(storage.clone(), archive.name()).unwrap()
+        };
+        let base = write(
+            None,
+            Workspace::at(&temp.path().join("base")),
+            &[0, 1, 2, 3, 4, 5],
+        );
+        let workspace = Workspace::at(&temp.path().join("differential"));
+        let index = base.index(&temp.path().join("no copy")).unwrap();
+        let entries: Vec<Indexed> = index.entries.after(None).map(Result::unwrap).collect();
+        for (list, entries) in [
+            (List::Unchanged, &entries[..2]),
+            (List::Outdated, &entries[2..]),
+        ] {
+            let mut writer = workspace.writer(list).unwrap();
+            entries
+                .iter()
+                .for_each(|it| writer.add(it.clone()).unwrap());
+            workspace.keep(list, writer).unwrap();
+        }
+        let base = Base {
+            name: base.place().1.to_owned(),
+            seal: base.hash().to_owned(),
+            objects: 6,
+            bytes: base.bytes(),
+            files: 2,
+        };
+        write(Some(base), workspace, &[2, 4, 6]);
+        Folders::of(memory.files(), true)
+    }
+
+    fn seeds(&self) -> Vec<Vec<u8>> {
+        let seed = |(key, number): (&String, u8)| [&[number][..], &self.files[key]].concat();
+        self.keys.iter().zip(0..).map(seed).collect()
+    }
+
+    /// The files with the input in its place and with correct checksums, and the name of the changed archive.
+    fn with(&self, input: &[u8]) -> Option<(Files, &str)> {
+        let (number, bytes) = input.split_first()?;
+        let key = &self.keys[usize::from(*number) % self.keys.len()];
+        let (name, path) = key.split_once('/')?;
+        let mut files = self.files.clone();
+        files.insert(key.clone(), bytes.to_vec());
+        if self.is_version_2 && !matches!(path, "manifest.json" | "metadata.json") {
+            let manifest = files.get_mut(&format!("{name}/manifest.json"))?;
+            let mut value: Value = serde_json::from_slice(manifest).ok()?;
+            let listed = value["outline"]["integrity"]["frames"].as_array_mut()?;
+            let file = listed.iter_mut().find(|file| file["path"] == path)?;
+            file["length"] = bytes.len().into();
+            file["blake3"] = hex(blake3::hash(bytes).as_bytes()).into();
+            *manifest = value.to_string().into_bytes();
+        }
+        for name in self
+            .keys
+            .iter()
+            .filter_map(|key| key.strip_suffix("/manifest.json"))
+        {
+            let file = |path: &str| &files[&format!("{name}/{path}")][..];
+            let (metadata, manifest) = (file("metadata.json"), file("manifest.json"));
+            let body = manifest.strip_suffix(b"}")?;
+            let seal = if self.is_version_2 {
+                seal(&[metadata], &[], body)
+            } else {
+                let trailer: Trailer = serde_json::from_slice(manifest).ok()?;
+                seal(
+                    &[metadata, file("schema.json")],
+                    &trailer.integrity.frames,
+                    body,
+                )
+            };
+            let sealed = [body, format!(",\"seal\":\"{}\"}}\n", hex(&seal)).as_bytes()].concat();
+            files.insert(format!("{name}/manifest.json"), sealed);
+        }
+        Some((files, name))
+    }
+
+    fn reader(self) -> impl FnMut(&[u8]) -> bool {
+        let temp = tempfile::tempdir().unwrap();
+        move |input: &[u8]| {
+            let Some((files, name)) = self.with(input) else {
+                return false;
+            };
+            let storage: Arc<dyn Storage> = Arc::new(Memory::of(files));
+            if let Ok(Some(archive)) = Archive::find_ours(&storage, name) {
+                let _ = (archive.verify(), archive.assurance());
+                let index = archive.index(&temp.path().join("no copy"));
+                let _ = index.map(|index| index.entries.after(None).count());
+            }
+            let is_read = read_whole(&storage, name, &Told::default());
+            let _ = now(reseal_in(storage, name));
+            is_read
+        }
     }
 }
 
-fuzz!(files_of_a_folder, folders(), reader_of_folders());
+fuzz!(
+    files_of_a_folder,
+    Folders::version_1().seeds(),
+    Folders::version_1().reader()
+);
+fuzz!(
+    files_of_version_2,
+    Folders::version_2().seeds(),
+    Folders::version_2().reader()
+);

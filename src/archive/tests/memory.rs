@@ -77,9 +77,13 @@ impl Storage for Memory {
         let files = self.0.lock().unwrap();
         let within = |(name, bytes): (&String, &Vec<u8>)| {
             let rest = name.strip_prefix(folder)?.strip_prefix('/')?;
-            (!rest.contains('/')).then(|| (rest.to_owned(), bytes.len() as u64))
+            Some(match rest.split_once('/') {
+                Some((subfolder, _)) => (subfolder.to_owned(), 0),
+                None => (rest.to_owned(), bytes.len() as u64),
+            })
         };
-        Ok(files.iter().filter_map(within).collect())
+        let entries: BTreeMap<String, u64> = files.iter().filter_map(within).collect();
+        Ok(entries.into_iter().collect())
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {

@@ -4,8 +4,7 @@ mod damage;
 mod edges;
 mod finish;
 mod foreign;
-#[cfg(test)]
-mod fuzz;
+pub(super) mod fuzz;
 pub(crate) mod memory;
 mod mutants;
 mod roundtrip;

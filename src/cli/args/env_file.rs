@@ -220,4 +220,22 @@ mod tests {
         );
         assert_eq!(split("e col ls --env-file"), none("e col ls --env-file"));
     }
+
+    /// No variable may have what the environment of a process cannot hold.
+    fn read_variables(input: &[u8]) -> bool {
+        let Some(Ok(variables)) = crate::storage::decode_text(input).map(|text| parse(&text))
+        else {
+            return false;
+        };
+        for (name, value) in &variables {
+            assert!(!name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0'));
+        }
+        !names_another_server(&variables, &Environment::default())
+    }
+
+    crate::fuzz::fuzz!(
+        files_of_variables,
+        ["# a comment\r\nexport WEAVIATE_URL = \"a #b\" # c\nB='$A'\nC=a#b=c\t# d\n"],
+        read_variables
+    );
 }

@@ -11,6 +11,8 @@ pub mod collections;
 pub mod ends;
 pub mod env_file;
 mod environment;
+#[cfg(test)]
+mod fuzz_tests;
 pub mod globals;
 mod help;
 pub mod job;

@@ -1,6 +1,7 @@
-//! Fuzz tests for configuration files and addresses.
+//! Fuzz tests for configuration files, files with keys, headers and addresses.
 
 use super::address::Address;
+use super::secrets::{Credential, Header};
 use super::{profile, weaviate_cli};
 use crate::fuzz::fuzz;
 
@@ -29,6 +30,8 @@ fn reader() -> impl FnMut(&[u8]) -> bool {
         let address = Address::parse(&text);
         let is_address = address.is_ok_and(|address| !address.grpc().to_string().is_empty());
         let profile = profile::read(&path, "prod", &Default::default());
+        let _ = Credential::KeyFile(path.clone()).read();
+        let _ = Header::parse(&(*text).into());
         let fallback = weaviate_cli::read(&path);
         is_address
             | profile.is_ok_and(|(found, _)| found.is_some())

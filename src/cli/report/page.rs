@@ -330,6 +330,13 @@ mod tests {
     }
 
     #[test]
+    fn counts_whose_sum_overflows_are_shown() {
+        let report = json!({"tenants": vec![json!({"objects": u64::MAX}); 52]});
+        let page = page(&state(), &report, &History::default());
+        assert!(page.contains("2 more tenants with 18,446,"));
+    }
+
+    #[test]
     fn a_job_without_an_end_is_never_shown_as_done() {
         let mut state = state();
         let shown = |state: &State, report: Value| {
@@ -344,4 +351,24 @@ mod tests {
         assert_eq!(&shown(&state, json!({"exit_code": 13}))[..3], "bad");
         assert_eq!(shown(&state, json!({"exit_code": 3})), "doubtful");
     }
+
+    fn files() -> [Vec<u8>; 2] {
+        let tenants = vec![json!({"objects": 1}); 53];
+        let report = json!({"notes": ["a"], "collections": [{"exit_code": 3}], "tenants": tenants, "peak_memory_bytes": 1});
+        [
+            history().to_json().unwrap(),
+            report.to_string().into_bytes(),
+        ]
+    }
+
+    /// Shows the input as `history.json` and as `report.json`.
+    fn show(input: &[u8]) -> bool {
+        let Ok(report) = serde_json::from_slice::<Value>(input) else {
+            return false;
+        };
+        let history = History::parse(input).map(|it| it.with(&RunRecord::starting(0)));
+        !page(&state(), &report, &history.unwrap_or_default()).contains("<script")
+    }
+
+    crate::fuzz::fuzz!(histories_and_reports, files(), show);
 }

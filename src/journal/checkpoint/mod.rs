@@ -6,6 +6,8 @@
 //! every record is a state that a crash could have left on a disk. So a job needs no other way to resume.
 
 mod fenced;
+#[cfg(test)]
+mod fuzz_tests;
 mod hold;
 mod local;
 mod log;

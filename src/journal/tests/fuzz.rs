@@ -1,7 +1,7 @@
 //! Fuzzes the records and files of jobs, with correct checksums around changed content.
 
 use crate::fuzz::fuzz;
-use crate::job::{Cursor, Job, JobId};
+use crate::job::{Cursor, Job, JobId, Step};
 use crate::journal::StoreKind;
 use crate::journal::obligation;
 use crate::journal::obligation::Obligation;
@@ -11,20 +11,33 @@ use crate::journal::store::ids::{pack, seed, unpack};
 use crate::journal::store::record::{
     Address, Head, decode, decode_step, encode, encode_step, seal, step_chunk, unseal,
 };
-use crate::journal::tests::fixture::{fixture, job_commits, keys};
+use crate::journal::tests::fixture::{fixture, job_commits, keys, small_job_commits};
+
+pub(in crate::journal) fn id() -> JobId {
+    JobId::parse("7f3c9a1b").unwrap()
+}
+
+/// The steps of a whole job.
+pub(in crate::journal) fn history() -> Vec<Step> {
+    let entries = small_job_commits(1).into_iter().flatten();
+    entries.map(|entry| entry.step).collect()
+}
+
+fn replay(input: &[u8]) -> bool {
+    let job = decode::<Vec<Step>>(input).map(Job::fold);
+    job.is_ok_and(|job| job.map(|job| job.tally_of(0)).is_ok())
+}
+
+fuzz!(steps_of_a_job, [encode(&history()).unwrap()], replay);
 
 fn steps() -> Vec<Vec<u8>> {
     let commits = job_commits(1).into_iter().flatten();
     let bytes = commits.map(|entry| encode_step(&entry.step, None).unwrap());
     let mut steps: Vec<Vec<u8>> = bytes.filter(|bytes| bytes.len() < 4_000).collect();
-    let ids = pack(
-        (1, 2, &Cursor::Start),
-        &keys(1, 1, 20),
-        seed(&JobId::random(), 1),
-    );
+    let ids = pack((1, 2, &Cursor::Start), &keys(1, 1, 20), seed(&id(), 1));
     steps.extend(ids.unwrap().0);
     let head = Head {
-        job: JobId::random(),
+        job: id(),
         number: 3,
         steps: 9,
         chain: [7; 32],
@@ -51,7 +64,7 @@ fuzz!(records_behind_their_checksums, steps(), read_record);
 fn frames() -> Vec<Vec<u8>> {
     let it = fixture(StoreKind::File);
     let mut opened = it.folder.open_store().unwrap();
-    for commit in job_commits(1).iter().take(8) {
+    for commit in small_job_commits(1).iter().take(8) {
         opened.store.append(commit).unwrap();
     }
     let log = it.folder.path().join("journal/log");
@@ -71,8 +84,7 @@ fn read_frames(input: &[u8]) -> bool {
 fuzz!(frames_of_the_file_store, frames(), read_frames);
 
 fn files() -> Vec<Vec<u8>> {
-    let it = fixture(StoreKind::File);
-    let state = it.folder.state().unwrap().to_json().unwrap();
+    let state = include_bytes!("../state_of_earlier_build.json").to_vec();
     let obligations = [
         Obligation::WokenTenants {
             url: "http://localhost:8080".into(),
@@ -93,7 +105,7 @@ fn read_file(input: &[u8]) -> bool {
         .ok()
         .and_then(|state| state["job"].as_str().map(str::to_owned));
     let job = named.and_then(|job| JobId::parse(&job).ok());
-    let state = State::parse(input, &job.unwrap_or_else(JobId::random));
+    let state = State::parse(input, &job.unwrap_or_else(id));
     let started = state.is_ok_and(|state| state.started_at().is_ok());
     started | obligation::decode(input).is_ok()
 }

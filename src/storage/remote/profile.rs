@@ -146,4 +146,15 @@ mod tests {
         assert!(error.message().contains("`sso_session`"), "{error}");
         assert!(error.hint().unwrap().contains("--profile people"));
     }
+
+    fn read_profile(text: &str) -> bool {
+        let _ = super::super::settings::check("endpoint", text);
+        Profile::parse(text, text, Some("backup")).is_ok_and(|it| it.credentials().is_ok())
+    }
+
+    crate::fuzz::fuzz!(
+        settings_of_stores,
+        [CONFIG, CREDENTIALS, "http://127.0.0.1:9000/a"],
+        crate::fuzz::of_text(read_profile)
+    );
 }

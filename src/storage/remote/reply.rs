@@ -230,3 +230,28 @@ impl fmt::Display for Reply {
 }
 
 impl std::error::Error for Reply {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REFUSALS: [&str; 3] = [
+        "status code: 403 Forbidden: <Error><Code>AccessDenied</Code><Message>it&#39;s\nno</Message><Region>r</Region></Error>",
+        "returned error response: <Code>InternalError</Code><Details>legal hold</Details>",
+        "DeleteObjects request failed for key a: is immutable (code: 409)",
+    ];
+
+    fn read_refusal(text: &str) -> bool {
+        let Some(reply) = Reply::parse(text) else {
+            return false;
+        };
+        assert!(!reply.to_string().contains(char::is_control));
+        reply.trouble() != Trouble::Unknown
+    }
+
+    crate::fuzz::fuzz!(
+        refusals_of_stores,
+        REFUSALS,
+        crate::fuzz::of_text(read_refusal)
+    );
+}

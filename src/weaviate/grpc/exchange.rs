@@ -350,4 +350,30 @@ mod tests {
             buffer.capacity()
         );
     }
+
+    /// Reads the input as a reply in two pieces, and its lines as trailers.
+    fn read_reply(input: &[u8]) -> bool {
+        let names = [
+            "grpc-status",
+            "grpc-message",
+            "grpc-status-details-bin",
+            "retry-after",
+        ];
+        let mut headers = HeaderMap::new();
+        for (name, line) in names.into_iter().zip(input.split(|byte| *byte == b'\n')) {
+            if let Ok(value) = HeaderValue::from_bytes(line) {
+                headers.insert(name, value);
+            }
+        }
+        let _ = of_http(StatusCode::BAD_GATEWAY, &headers);
+        let (one, two) = input.split_at(input.len() / 2);
+        assert_eq!(read(&[one, two]), read(&[input]));
+        read(&[input]).is_ok() | status_in(&headers).is_some_and(|it| it.code() != Code::Unknown)
+    }
+
+    crate::fuzz::fuzz!(
+        frames_and_trailers,
+        ["\0\0\0\0\x04four", "8\na%20limit\nCAg=\n120"],
+        read_reply
+    );
 }

@@ -325,4 +325,25 @@ mod tests {
         let (user, password) = proxy.user.unwrap();
         assert_eq!((user.as_str(), password.expose_secret()), ("me", "s3@cret"));
     }
+
+    /// Reads the text as a proxy and as its exceptions. No line break may get into a request.
+    fn read_variable(text: &str) -> bool {
+        let is_exception = ["http://a.example:8080", "http://10.0.0.1", "https://[::1]"]
+            .map(|url| is_excepted(text, &Url::parse(url).unwrap()));
+        let Ok(proxy) = Proxy::parse("HTTP_PROXY", text) else {
+            return is_exception.contains(&true);
+        };
+        let lines = proxy.connect_request(&proxy.authority()).lines().count();
+        assert_eq!(lines, 3 + usize::from(proxy.user.is_some()));
+        true
+    }
+
+    crate::fuzz::fuzz!(
+        variables_of_proxies,
+        [
+            "http://me:a%40b@proxy:3128/",
+            "*.example:8080, 10.0.0.0/8,[::1]"
+        ],
+        crate::fuzz::of_text(read_variable)
+    );
 }

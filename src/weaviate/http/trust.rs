@@ -213,3 +213,23 @@ fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (content, after) = rest.split_at_checked(length)?;
     Some((tag, content, after))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn examples() -> [CertificateDer<'static>; 2] {
+        let files: [&[u8]; 2] = [
+            include_bytes!("../../../tests/cli/certificates/common.pem"),
+            include_bytes!("../../../tests/cli/certificates/names.pem"),
+        ];
+        files.map(|pem| CertificateDer::from_pem_slice(pem).unwrap())
+    }
+
+    fn read_certificate(input: &[u8]) -> bool {
+        let _ = has_name(&input.into(), &"localhost".try_into().unwrap());
+        common_name(input).is_some()
+    }
+
+    crate::fuzz::fuzz!(common_names, examples(), read_certificate);
+}

@@ -14,6 +14,8 @@ mod dates;
 mod export;
 mod files;
 mod findings;
+#[cfg(test)]
+mod fuzz_tests;
 mod hash;
 mod lists;
 mod mapping;

@@ -369,3 +369,31 @@ impl<'a> Sample<'a> {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn earlier_file() -> String {
+        let (numbers, labels) = (Numbers::new(Some("a".to_owned())), of_kind("backup", "A"));
+        numbers.succeeded(&labels, 5);
+        numbers.was_synced(&labels, 5);
+        numbers.measured(&labels, Some(1.5), Some(0.5));
+        let text = numbers.text();
+        let lines = text.lines().filter(|line| line.contains("collection="));
+        lines.collect::<Vec<_>>().join("\n")
+    }
+
+    fn keep(text: &str) -> bool {
+        let (numbers, labels) = (Numbers::new(None), of_kind("backup", "A"));
+        numbers.keep_times(text, |collection| collection == "B");
+        numbers.measure_lag(&labels, 7);
+        numbers.successes.get(&labels).is_some()
+    }
+
+    crate::fuzz::fuzz!(
+        files_of_metrics,
+        [earlier_file()],
+        crate::fuzz::of_text(keep)
+    );
+}

@@ -351,3 +351,28 @@ impl<'a> Appender<'a> {
         self.versions.add(self.waiting)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn identity() -> Identity {
+        Identity::of(crate::job::JobKind::Copy, "A", "B")
+    }
+
+    fn record() -> String {
+        let record = serde_json::json!({
+            "version": VERSION, "source_address": "a", "standby_address": "b", "settings": identity(),
+            "source_definition": Definition::parse(r#"{"class":"A"}"#.to_owned()).unwrap(),
+            "source_shards": ["s"], "standby_shards": [], "removed": ["p"], "tenants": ["t"], "deleted_tenants": [], "synced": 1,
+        });
+        record.to_string()
+    }
+
+    fn read_record(input: &[u8]) -> bool {
+        let about = serde_json::from_slice::<About>(input);
+        about.is_ok_and(|about| about.settings.differences(&identity()).is_empty())
+    }
+
+    crate::fuzz::fuzz!(records_of_standbys, [record()], read_record);
+}

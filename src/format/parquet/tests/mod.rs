@@ -1,6 +1,7 @@
 //! Objects read from a part must equal the same objects read from JSON lines, down to the last character and bit.
 
 mod foreign;
+mod fuzz;
 mod objects;
 
 use objects::{Object, VALUES, columns, names, object, objects_of, part_of, through_lines};

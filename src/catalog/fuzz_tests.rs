@@ -1,0 +1,90 @@
+//! Fuzzes the small files beside archives.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::entry::tests::entry;
+use super::mark::Mark;
+use super::readers::is_announced;
+use super::{
+    Candidate, DrillMark, Entry, FILE, Policy, RunFiles, Verification, cached, reader_of, select,
+    twin_of,
+};
+use crate::archive::tests::memory::Memory;
+use crate::fuzz::fuzz;
+use crate::storage::Storage as _;
+
+const DRILL: &str = ".a.drilled.json";
+
+fn files() -> [String; 4] {
+    let entries = [entry("A", "x", 1), entry("A", "", 90_000)];
+    [
+        serde_json::json!({"version": 1, "archives": entries}).to_string(),
+        r#"{"version":1,"collection":"A","cluster":"x","archive":"a","seal":"s","time":"2026-02-01T10:30:00Z","exit_code":0,"recall":0.5,"is_good":true}"#.to_owned(),
+        r#"{"version":1,"reader":"a restore","until":"2026-02-01T10:30:00Z"}"#.to_owned(),
+        r#"{"version":1,"id":"7f3c9a1b","started":"2026-02-01T10:30:00Z","cluster":"x","selector":{"names":["A*"],"all":false,"exclude":["B?"],"with_references":false},
+        "is_partial":false,"collections":[{"name":"A","exit_code":0,"archive":{"file":"a","seal":"s","objects":1}}],"end":null,"attachments":{"access":{"file":"b","blake3":"0"}}}"#.to_owned(),
+    ]
+}
+
+/// Chooses among the entries, and applies a policy to them.
+fn judge(entries: &[Entry]) {
+    let _ = (
+        select(entries, "latest", |_| true),
+        select(entries, "0", |_| true),
+    );
+    let candidate = |entry: &Entry| Candidate {
+        started: entry.timestamp,
+        tags: vec![twin_of(&entry.file)],
+        is_complete: entry.is_complete,
+        is_verified: entry.has_given_name(),
+    };
+    let policy = Policy {
+        daily: 1,
+        weekly: 1,
+        within: Duration::from_hours(1),
+        ..Policy::default()
+    };
+    policy.reasons(&Vec::from_iter(entries.iter().map(candidate)));
+}
+
+/// Reads the input as each of the files.
+fn read_file(input: &[u8]) -> bool {
+    let (storage, now) = (Memory::default(), Timestamp::UNIX_EPOCH);
+    let (verified, deleted) = (Verification::key("a"), Mark::key("a"));
+    let run = ".runs/20260201_103000_7f3c9a1b.1.end.json";
+    for key in [
+        FILE,
+        DRILL,
+        &verified,
+        &deleted,
+        run,
+        ".readers/a/0",
+        ".readers/a/prune-0",
+    ] {
+        storage.put(key, input).unwrap();
+    }
+    let entries = cached(&storage).unwrap();
+    judge(&entries);
+    let _ = Mark::of(&storage, "a").unwrap().map(|mark| mark.age(now));
+    let _ = (
+        is_announced(&storage, "a", now),
+        Verification::of(&storage, "a", "s"),
+    );
+    let run = RunFiles::all(&storage).unwrap()[0]
+        .read(&storage, |_| {})
+        .unwrap();
+    if let Some(run) = &run {
+        let _ = (
+            run.selector.selects("Article"),
+            run.attachment(&storage, "access"),
+        );
+        run.save(&storage).unwrap();
+    }
+    let is_drill = !DrillMark::among(&storage, [DRILL]).unwrap().is_empty();
+    let reader = reader_of(&storage, "a", now).unwrap();
+    !entries.is_empty() | run.is_some() | is_drill | (reader.as_deref() == Some("a restore"))
+}
+
+fuzz!(files_beside_archives, files(), read_file);
