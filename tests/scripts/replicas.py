@@ -118,6 +118,8 @@ class Collection:
 class Writers:
     """Eight writers with their own objects. A write that got no clear answer may or may not count."""
 
+    kinds = ("insert", "insert", "update", "delete")
+
     def __init__(self, collection, name, rate):
         self.collection, self.name, self.pause = collection, name, 8 / rate
         self.uncertain, self.touched = {}, set()
@@ -140,7 +142,7 @@ class Writers:
         for value in itertools.count(10):
             if self.stop.wait(self.pause * random.random() * 2):
                 return
-            kind = random.choice(("insert", "insert", "update", "delete"))
+            kind = random.choice(self.kinds)
             key = self.collection.new_key() if kind == "insert" or not keys else keys.pop(random.randrange(len(keys)))
             self.touched.add(key)
             value = None if kind == "delete" else value
