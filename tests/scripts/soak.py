@@ -37,7 +37,8 @@ from replicas import Collection, Writers, value_of
 
 INACTIVE = ["c", "d"]
 COLUMNS = ["id", "tenant", "value", "vector"]
-# A figure is flat if its peak in the last quarter is at most a tenth and this much above its peak in the first one.
+SLOW = "the slow backup"
+# A peak may grow by this much from the first quarter to the last one, besides a share of it.
 NOISE = {"kB": 4096, "open files": 8, "kB of state": 2048}
 
 
@@ -174,14 +175,15 @@ class Soak:
     def backup(self, ledger, node, destination, *flags):
         words = ["elysiactl", "--url", self.cluster.url(node), "--grpc-url", self.cluster.grpc_url(node), "col", "backup"]
         words += [word for node in NODES for word in ("--node-url", self.cluster.url(node))]
-        return [*words, ledger.name, "--output", str(destination), *flags]
+        # Without a label, each node's address has its own bases, index copies and retention.
+        return [*words, ledger.name, "--cluster-label", "soak", "--output", str(destination), *flags]
 
     def slow_backup(self, ledger):
         """One process that sees all restarts. At the end it is interrupted, and continued at full speed."""
         rate, destination, log = len(ledger.versions) / self.seconds / 1.1, self.folder / "slow", self.folder / "slow.log"
         command = self.backup(ledger, 1, destination, "--format", "jsonl", "--verify", "--state-dir", f"{destination}-state")
         slowly, start = ["--rate", f"{rate:.2f}/s", "--batch-size", str(math.ceil(rate))], time.monotonic()
-        code, _ = self.run(command + slowly, log, "the slow backup", self.over.is_set, signal.SIGTERM, pause=1)
+        code, _ = self.run(command + slowly, log, SLOW, self.over.is_set, signal.SIGTERM, pause=1)
         if code != 4:
             self.find(f"{log}: exit code {code}, expected 4")
         faster = ["--resume", "--rate", "100000/s", "--batch-size", "500"]
@@ -295,8 +297,8 @@ class Soak:
             peaks = [max((value for at, value in samples if at * 4 // self.seconds == it), default=0) for it in range(4)]
             if any(peaks):
                 self.say(f"{what}: peaks of {peaks} {unit} in the four quarters")
-            # The first quarter of a short run lacks some kinds of jobs.
-            if self.seconds >= 1800 and peaks[3] > peaks[0] * 1.1 + NOISE[unit]:
+            # The peaks of short jobs depend on their flags, and the first quarter of a short run lacks some of these.
+            if self.seconds >= 1800 and peaks[3] > peaks[0] * (1.1 if what == SLOW else 1.5) + NOISE[unit]:
                 self.find(f"{what}: from {peaks[0]} to {peaks[3]} {unit}")
 
 
