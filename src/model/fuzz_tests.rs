@@ -59,7 +59,7 @@ fn read_name(text: &str) -> bool {
         ObjectId::parse(text),
         Beacon::parse(text),
     );
-    let _ = closest(text, ["Article", "é"].into_iter());
+    let _ = closest(text, ["Article", "é"]);
     if let Ok(name) = &name {
         assert_eq!(&CollectionName::parse(name.as_str()).unwrap(), name);
     }
