@@ -45,6 +45,7 @@ impl Backup<'_> {
                 let sentence = not_compared(error).to_string();
                 return Ok(Verification::finding(Verdict::Incomplete, sentence));
             }
+            Err(error) if error.kind() == Kind::Interrupted => return Err(not_compared(error)),
             read => read?,
         };
         if archive.is_encrypted() && archive.is_readable() {
