@@ -37,7 +37,7 @@ impl Default for SinkOptions {
 }
 
 /// An encoder with a larger unit is not reused, because it would keep its memory.
-const LARGEST_KEPT: usize = 8 << 20;
+const LARGEST_KEPT: usize = 16 << 20;
 
 /// The archive as a sink. Made by `create` and `reopen` of an [`UnfinishedArchive`](crate::archive::UnfinishedArchive).
 pub struct ArchiveSink {

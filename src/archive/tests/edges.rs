@@ -116,6 +116,24 @@ fn a_header_that_was_half_written_at_a_power_failure_is_repaired() {
 }
 
 #[test]
+fn an_unfinished_document_with_a_long_definition_is_resumed() {
+    let storage: Arc<dyn Storage> = Arc::new(Memory::default());
+    let text = format!(
+        r#"{{"class":"Article","description":"{}"}}"#,
+        "x".repeat(1 << 20)
+    );
+    let header = Header::new(
+        Definition::parse(text).unwrap(),
+        Contents::Full,
+        ending().finished,
+    );
+    let made = UnfinishedArchive::new(storage.clone(), header.unwrap(), Format::Json, Codec::None);
+    made.create(SinkOptions::default()).unwrap();
+    let found = UnfinishedArchive::resume(storage, made.name(), &made.header_hash());
+    assert_eq!(found.unwrap().header_hash(), made.header_hash());
+}
+
+#[test]
 fn an_unsealed_archive_is_not_published() {
     for (format, codec) in BOTH {
         let memory = Memory::default();

@@ -96,16 +96,22 @@ fn recompressed(written: &str, found: Codec) -> Error {
 
 /// The maximum length of a damaged header.
 const MAX_TORN: usize = 16 << 20;
+/// Most headers are shorter than this.
+const USUAL_HEAD: usize = 256 << 10;
 
 /// Reads the initial header of an unfinished document, even if a power failure damaged the write that completed it: the
 /// overwritten fields are reset before parsing. The caller knows the header's hash.
 pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<Header>> {
     let codec = recognise(storage, key)?;
     let handle = storage.read(key)?;
-    let mut start = vec![0; handle.length()?.min(MAX_TORN as u64) as usize];
-    handle.read_exact_at(&mut start, 0)?;
-    header::unpatch(&mut start);
-    let Some((metadata, schema)) = read_head(codec, start.as_slice()) else {
+    let within = |most: usize| -> Result<_> {
+        let mut start = vec![0; handle.length()?.min(most as u64) as usize];
+        handle.read_exact_at(&mut start, 0)?;
+        header::unpatch(&mut start);
+        Ok(read_head(codec, start.as_slice()))
+    };
+    let mut heads = [USUAL_HEAD, MAX_TORN].into_iter().map(within);
+    let Some((metadata, schema)) = heads.find_map(Result::transpose).transpose()? else {
         return Ok(None);
     };
     let definition =
