@@ -3,6 +3,9 @@
 //! The commands that run jobs have many flags. `-h` shows those that most people need, and `--help` shows all. Both tables
 //! name flags without their dashes; a flag that is in no group keeps the heading of its struct.
 
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
 use clap::{Arg, Command};
 
 const TEMPLATE: &str = "{about}{after-help}\n\n{usage-heading} {usage}\n\n{all-args}";
@@ -105,10 +108,14 @@ fn group(command: Command) -> Command {
 
 /// The index of a flag among all grouped ones, and its heading.
 fn position(flag: &Arg) -> Option<(usize, &'static str)> {
-    let all = GROUPS
-        .iter()
-        .flat_map(|(heading, names)| names.split(' ').map(move |name| (name, *heading)));
-    let mut all = all.enumerate();
-    let (index, (_, heading)) = all.find(|(_, (name, _))| flag.get_long() == Some(name))?;
-    Some((index, heading))
+    static POSITIONS: LazyLock<HashMap<&str, (usize, &str)>> = LazyLock::new(|| {
+        let flags = GROUPS
+            .iter()
+            .flat_map(|(heading, names)| names.split(' ').map(move |name| (name, *heading)));
+        let numbered = flags.enumerate();
+        numbered
+            .map(|(index, (name, heading))| (name, (index, heading)))
+            .collect()
+    });
+    POSITIONS.get(flag.get_long()?).copied()
 }
