@@ -186,6 +186,37 @@ fn a_job_can_be_resumed_after_reaching_the_limit_on_file_sizes() {
 }
 
 #[test]
+fn the_limit_on_file_sizes_does_not_kill_a_run_that_fetches_its_checkpoint() {
+    let world = World::with(230);
+    let words = "col backup Article -o out --batch-size 40 --checkpoint shared";
+    world.run_killed(words, 3, PAGES, support::program::Moment::After);
+    let listed = world
+        .run("jobs ls --json --checkpoint shared")
+        .with(0)
+        .json();
+    let usual = world.command("");
+    let mut limited = std::process::Command::new("sh");
+    limited
+        .args(["-c", r#"ulimit -f 0 && exec "$@""#, "sh"])
+        .arg(usual.get_program())
+        .args([
+            "jobs",
+            "resume",
+            listed[0]["job"].as_str().unwrap(),
+            "--checkpoint",
+            "shared",
+        ])
+        .envs(usual.get_envs().filter_map(|it| Some((it.0, it.1?))))
+        .current_dir(world.path());
+    let output = limited.output().unwrap();
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.code().is_some() && text.contains("file too large"),
+        "{output:?}"
+    );
+}
+
+#[test]
 fn requests_that_exceed_the_grace_period_are_abandoned() {
     let world = World::with(230);
     for (verb, kind, _) in verbs(&world) {

@@ -86,7 +86,9 @@ pub fn run() -> ExitCode {
     if completion::answer(&words, &environment) {
         return ExitCode::DONE;
     }
-    let parsed = match env_file::apply(&words, &environment) {
+    let prepared =
+        signals::survive_large_files().and_then(|()| env_file::apply(&words, &environment));
+    let parsed = match prepared {
         Ok(()) => CommandLine::parse(words.clone(), &environment),
         Err(error) => Err(Refusal::Usage(error)),
     };
@@ -152,6 +154,9 @@ fn run_line(
         }
         (None, None) => {}
     }
+    for from in line.given("from").into_iter().flatten() {
+        screen.names.set_destination(&from.to_string_lossy());
+    }
     for warning in &resumed.warnings {
         screen.event(&Event::Warning(warning));
     }
@@ -160,10 +165,7 @@ fn run_line(
         Err(error) => return screen.end(&Ending::of(&error)),
     };
     let screen = Arc::new(screen);
-    let runtime = match engine::threads().and_then(|runtime| {
-        runtime.block_on(async { signals::survive_large_files() })?;
-        Ok(runtime)
-    }) {
+    let runtime = match engine::threads() {
         Ok(runtime) => runtime,
         Err(error) => {
             let code = screen.end(&Ending::of(&error));

@@ -1,6 +1,7 @@
 //! The signals that this program handles.
 
 use rustix::process::Signal as Number;
+use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::super::exit::ExitCode;
@@ -35,6 +36,9 @@ pub(super) async fn any() {
 
 /// Makes a write fail if a file reaches the file size limit. By default, SIGXFSZ would kill the process.
 pub(super) fn survive_large_files() -> Result<()> {
+    let runtime = Builder::new_current_thread().enable_io().build();
+    let runtime = runtime.doing(|| "cannot listen for signals".to_owned())?;
+    let _entered = runtime.enter();
     // Listening to a signal disables its default effect for the rest of the process.
     hear(SignalKind::from_raw(Number::XFSZ.as_raw())).map(drop)
 }

@@ -1,5 +1,5 @@
 //! What a user calls a file that has another path during a run, such as standard input; and the place of the jobs
-//! in the commands that messages print.
+//! or archives in the commands that messages print.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -17,6 +17,8 @@ pub struct Names {
     paths: Mutex<Vec<(String, String)>>,
     /// The flag that says where the jobs are, with its value quoted for a shell.
     place: OnceLock<String>,
+    /// The same for the archives.
+    destination: OnceLock<String>,
 }
 
 /// How the printed commands begin that need the place of the jobs.
@@ -38,16 +40,25 @@ impl Names {
         }
     }
 
+    /// Adds `--from` to the printed commands that list archives.
+    pub(crate) fn set_destination(&self, from: &str) {
+        if let Ok(quoted) = shlex::try_quote(from) {
+            self.destination.get_or_init(|| format!(" --from {quoted}"));
+        }
+    }
+
     /// Completes the commands between backticks.
     fn with_place(&self, text: &str) -> Option<String> {
-        let flag = self.place.get().filter(|_| text.contains("`elysiactl "))?;
         let complete = |span: &str| {
             let is_about_jobs = ABOUT_JOBS.iter().any(|start| span.starts_with(start));
             let has_place = span.contains(" --state-dir ") || span.contains(" --checkpoint ");
-            let needs_flag = is_about_jobs && !has_place;
-            [span, if needs_flag { flag } else { "" }].concat()
+            let lists = span.starts_with("elysiactl backups ls") && !span.contains(" --from ");
+            let place = self.place.get().filter(|_| is_about_jobs && !has_place);
+            let flag = place.or(self.destination.get().filter(|_| lists));
+            [span, flag.map_or("", String::as_str)].concat()
         };
-        Some(text.split('`').map(complete).collect::<Vec<_>>().join("`"))
+        let spans = text.contains("`elysiactl ").then(|| text.split('`'))?;
+        Some(spans.map(complete).collect::<Vec<_>>().join("`"))
     }
 
     /// A text with the names.
