@@ -340,7 +340,14 @@ impl Archive {
 
     /// Warnings for the user.
     pub fn warnings(&self) -> Vec<String> {
-        let foreign = "the document was written by another program and has no checksums; damage cannot be detected";
+        let foreign = match is_part(&self.path()) {
+            true => {
+                "this is one part of an archive; name the archive's folder for all objects and their checksums"
+            }
+            false => {
+                "the document was written by another program and has no checksums; damage cannot be detected"
+            }
+        };
         let foreign = (!self.is_ours()).then(|| foreign.to_owned());
         let notes = self
             .foreign()
@@ -394,4 +401,13 @@ pub(crate) fn split_path<'a>(
         })?;
     let folder = path.parent().unwrap_or(Path::new(""));
     Ok((storage::open(folder, policy)?, name))
+}
+
+/// True for a path such as `objects/part-00000-00000001.jsonl.zst`.
+fn is_part(path: &Path) -> bool {
+    let mut names = path.iter().rev().map(|it| it.to_string_lossy());
+    names.next().is_some_and(|it| it.starts_with("part-"))
+        && names
+            .next()
+            .is_some_and(|it| it == "objects" || it == "objects.parquet")
 }

@@ -279,3 +279,36 @@ fn messages_name_what_happens_and_say_it_once() {
         "{said}"
     );
 }
+
+#[test]
+fn a_printed_listing_names_the_destination() {
+    let world = World::with(3);
+    world.run("col backup Article -o elsewhere").with(0);
+    for words in [
+        "col restore --latest Typo",
+        "col verify latest:Typo",
+        "backups show 0x",
+    ] {
+        let ended = world.run(&format!("{words} --from elsewhere")).with(10);
+        let hint = "`elysiactl backups ls --from elsewhere`";
+        assert!(ended.stderr.contains(hint), "{ended:#?}");
+    }
+}
+
+#[test]
+fn one_part_is_not_taken_for_its_archive() {
+    let world = World::with(3);
+    let archive = world
+        .run("col backup Article -o b --format jsonl")
+        .with(0)
+        .path();
+    let folder = format!("{}/objects", archive.display());
+    let ended = world.run(&format!(
+        "col verify {folder}/{}",
+        world.archives(&folder)[0]
+    ));
+    assert!(
+        ended.stderr.contains("this is one part of an archive"),
+        "{ended:#?}"
+    );
+}
