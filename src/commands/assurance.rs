@@ -1,8 +1,8 @@
 //! Decides whether a read of a replicated collection has seen every object, and repeats it while a replica is stale.
 //!
 //! Each page has the true version of the objects that some listing showed. Nothing is missing if the ids of a majority of
-//! the replicas were listed, or if the majority's count stood still and equals the listing: the read is then proven. A
-//! still count that differs, or a write that a replica had missed, shows a stale replica. Without either, the read is
+//! the replicas were listed, or if the majority's count stood still and equals a listing without new objects: the read is
+//! then proven. A still count that differs, or a write that a replica had missed, shows a stale replica. Without either, the read is
 //! unproven. For a collection with one replica nothing is sent and nothing is recorded.
 
 use std::collections::BTreeSet;
@@ -203,6 +203,10 @@ pub(super) struct ReplicaCheck<'a> {
     counts: ReadCounts<'a>,
     tries: Tries<'a>,
     has_warned: bool,
+    /// The server's time before the count, if a count is to prove the read.
+    began: Option<i64>,
+    /// True once the read was repeated because it had new objects.
+    has_repeated: bool,
 }
 
 impl<'a> ReplicaCheck<'a> {
@@ -219,11 +223,23 @@ impl<'a> ReplicaCheck<'a> {
             counts: ReadCounts::new(policy, client, name, tenants),
             tries: policy.tries("wait for a stale replica"),
             has_warned: false,
+            began: None,
+            has_repeated: false,
         }
     }
 
     /// Call it before each read of all tenants.
     pub async fn begin(&mut self) -> Result<()> {
+        let ReadCounts {
+            policy,
+            client,
+            name,
+            ..
+        } = self.counts;
+        if client.checks_replicas(name) && client.counts_majority() && !client.lists_each_node() {
+            let time = || client.server_time();
+            self.began = policy.apart().run("read the server's time", time).await?;
+        }
         self.counts.begin().await
     }
 
@@ -231,10 +247,21 @@ impl<'a> ReplicaCheck<'a> {
     pub async fn end(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
         let (client, name) = (self.counts.client, self.counts.name);
         match self.counts.judge().await? {
-            Finding::Settled(assurance) => {
+            Finding::Settled(mut assurance) => {
+                let evidence = client.evidence(name);
+                let is_counted = evidence.needs_count && !client.is_blocked(name);
+                if assurance == Some(Assurance::Proven)
+                    && is_counted
+                    && !evidence.lists_nothing_new(self.began)
+                {
+                    if !std::mem::replace(&mut self.has_repeated, true) {
+                        return Ok(ControlFlow::Continue(()));
+                    }
+                    assurance = Some(Assurance::Unproven);
+                }
                 // Reads have repaired what the replica listed. Only the server can give it the objects that it lacks.
                 let may_lack = assurance == Some(Assurance::Unproven)
-                    && client.evidence(name).was_ever_stale
+                    && evidence.was_ever_stale
                     && !client.is_blocked(name);
                 if may_lack && self.wait_until_age(REPAIR_TIME).await? {
                     return client.reconnect().map(ControlFlow::Continue);

@@ -119,7 +119,12 @@ impl Backup<'_> {
         if !is_open {
             let (census, listed) = compare().await?;
             self.ask_for_another_reading(census.lost)?;
-            let unlisted = self.unlisted(at_end.counted, listed).await?;
+            let mut unlisted = self.unlisted(at_end.counted, listed).await?;
+            if unlisted > 0 {
+                // An insertion behind the cursor and a deletion ahead of it look the same, but not twice.
+                let (_, listed) = compare().await?;
+                unlisted = self.unlisted(at_end.counted, listed).await?;
+            }
             return Ok(Compared { census, unlisted });
         }
         let (waiting, active) = (policy.apart(), self.seen.active().cloned().collect());

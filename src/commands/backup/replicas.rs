@@ -73,8 +73,12 @@ impl Backup<'_> {
         let evidence = client.evidence(name);
         let misses_a_node = counted.is_some_and(|count| evidence.misses_a_node(read, count));
         let has_all_ids = !evidence.needs_count && self.resumed == 0 && !misses_a_node;
-        let is_counted =
-            counted == Some(read) && client.counts_majority() && evidence.lacking.is_none();
+        let is_old = self.request.block_writes.is_some()
+            || self.resumed == 0 && evidence.newest < self.started_on_server()?;
+        let is_counted = counted == Some(read)
+            && is_old
+            && client.counts_majority()
+            && evidence.lacking.is_none();
         if !evidence.is_unchecked && (has_all_ids || is_counted) {
             return record.set(Some(Assurance::Proven));
         }

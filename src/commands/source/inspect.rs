@@ -96,6 +96,10 @@ impl SourceState {
             true => Wanted::Everything,
             false => Wanted::Properties,
         };
+        // Before the counts, so that these include every older object.
+        let server_time = policy
+            .run("read the server's time", || client.server_time())
+            .await?;
         let counts = policy
             .run("count objects", || client.counts_of(name, &active))
             .await?;
@@ -109,9 +113,6 @@ impl SourceState {
         if let Some(tenant) = filled.first().or(active.first()) {
             lookup::confirm_grpc(session, client, name, tenant).await?;
         }
-        let server_time = policy
-            .run("read the server's time", || client.server_time())
-            .await?;
         Ok(SourceState {
             incarnation,
             tenants,

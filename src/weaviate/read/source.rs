@@ -224,18 +224,19 @@ impl CollectionSource {
     }
 
     /// Adds the objects of a page to the evidence about replicas.
-    fn count_listed(&self, page: &Page) {
+    fn count_listed(&self, page: &Page) -> Result<()> {
         let Some(collection) = self.client.checked(&self.name) else {
-            return;
+            return Ok(());
         };
-        let listed = &mut collection.evidence.lock().listed;
-        for key in page
-            .keys
-            .iter()
-            .chain(page.unreadable.iter().map(|it| &it.key))
-        {
-            *listed.entry(key.tenant.clone()).or_default() += 1;
+        let created = page.times()?.into_iter().map(|(_, times)| times.created);
+        let mut evidence = collection.evidence.lock();
+        evidence.newest = created.fold(evidence.newest, i64::max);
+        let unreadable = page.unreadable.iter().map(|it| &it.key);
+        for key in page.keys.iter().chain(unreadable) {
+            *evidence.listed.entry(key.tenant.clone()).or_default() += 1;
+            evidence.ids += key.id.to_u128();
         }
+        Ok(())
     }
 
     /// Reads the ids of all its tenants, and fails with a transient error if the replica that answers lacks objects.
@@ -469,7 +470,7 @@ impl Source for CollectionSource {
         let budget = Budget { objects, ..budget };
         let page = self.page_after(from, until, budget, &mut read_ahead).await;
         if let Ok(page) = &page {
-            self.count_listed(page);
+            self.count_listed(page)?;
             read_ahead.saw(page);
         }
         self.read_aheads().insert(lane.id, read_ahead);
@@ -498,7 +499,7 @@ impl Source for CollectionSource {
             return Ok(page.map(|page| self.shown(page)));
         }
         let page = self.unreadable_after(lane, cursor, reason).await?;
-        page.iter().for_each(|page| self.count_listed(page));
+        page.iter().try_for_each(|page| self.count_listed(page))?;
         let page = page.map(|page| self.selection.of(page)).transpose()?;
         Ok(page.map(|page| self.shown(page)))
     }

@@ -44,6 +44,8 @@ impl Client {
             let mut evidence = collection.evidence.lock();
             *evidence = Evidence {
                 was_ever_stale: evidence.was_ever_stale,
+                earlier_ids: Some(evidence.ids),
+                newest: evidence.newest,
                 ..Evidence::default()
             };
         }
@@ -102,11 +104,11 @@ impl Client {
         }
         let shards = self.shard_names(name).await?;
         for node in &self.nodes {
-            let look = async {
+            let look = || async {
                 let is_same = node.node_addresses().await? == members;
                 Ok(is_same && node.shard_names(name).await? == shards)
             };
-            if self.unless_away(look.await)? == Some(false) {
+            if self.unless_away(look).await? == Some(false) {
                 let (node, address) = (node.address(), self.address());
                 let message = format!("{node} is not a node of the cluster at {address}");
                 return Err(
@@ -139,7 +141,21 @@ impl Client {
     }
 
     /// The answer of a node; `None` if it is down and that is allowed.
-    pub(in crate::weaviate) fn unless_away<T>(&self, answer: Result<T>) -> Result<Option<T>> {
+    pub(in crate::weaviate) async fn unless_away<T, F>(
+        &self,
+        ask: impl Fn() -> F,
+    ) -> Result<Option<T>>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let mut answer = ask().await;
+        // Nobody else would retry, and one lost reply does not mean that the node is down.
+        for _ in 0..2 {
+            let is_first_loss = self.allows_degraded() && self.degraded().is_none();
+            if is_first_loss && answer.as_ref().is_err_and(Error::is_unavailable) {
+                answer = ask().await;
+            }
+        }
         match answer {
             Err(error) if error.is_unavailable() => {
                 self.lacks(error.message().to_owned()).map(|()| None)
@@ -205,7 +221,7 @@ impl Client {
             return Ok(true);
         }
         for node in &self.nodes {
-            self.unless_away(node.check_ready().await)?;
+            self.unless_away(|| node.check_ready()).await?;
         }
         Ok(self.nodes.len() >= factor)
     }

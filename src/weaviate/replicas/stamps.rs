@@ -100,10 +100,13 @@ impl Client {
         &self,
         request: &PageRequest<'_>,
     ) -> Result<Vec<Stamps>> {
-        let pages = self.nodes.iter().map(|node| node.list_page(request, false));
+        let pages = self
+            .nodes
+            .iter()
+            .map(|node| self.unless_away(|| node.list_page(request, false)));
         let mut all = Vec::new();
         for page in join_all(pages).await {
-            if let Some(page) = self.unless_away(page)? {
+            if let Some(page) = page? {
                 let stamp = |(at, key): (usize, &Key)| (key.id, Some(page.times(at).updated));
                 all.push(page.keys().enumerate().map(stamp).collect());
             }

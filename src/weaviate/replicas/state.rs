@@ -1,6 +1,7 @@
 //! What a client knows about a replicated collection, and what its reads have shown.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::Wrapping;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -42,6 +43,11 @@ impl Replication {
 pub(crate) struct Evidence {
     /// The number of objects that were read in each tenant, before any selection.
     pub listed: BTreeMap<Tenant, u64>,
+    /// The sum of their ids, and that of the read before.
+    pub ids: Wrapping<u128>,
+    pub earlier_ids: Option<Wrapping<u128>>,
+    /// The latest creation time that any read of this run has seen.
+    pub newest: i64,
     /// True if some page had only the ids of the replica that answered, so that only a count can show missing objects.
     pub needs_count: bool,
     /// Set if pages had the ids from the address of each node: how many of these ids belong to deleted objects.
@@ -57,6 +63,12 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
+    /// True if every listed object existed at a count that was made after `time`, by the server's clock, and before this
+    /// read. Otherwise an inserted object may stand for one that the replica lacks, and a deletion may keep the count still.
+    pub fn lists_nothing_new(&self, time: Option<i64>) -> bool {
+        time.is_some_and(|time| self.newest < time) || self.earlier_ids == Some(self.ids)
+    }
+
     /// True if the majority counts more objects than all addresses of nodes have listed. Then some of them lead to the
     /// same node.
     pub fn misses_a_node(&self, listed: u64, count: u64) -> bool {
