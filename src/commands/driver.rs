@@ -228,14 +228,14 @@ impl Earlier {
     }
 
     /// The error for a job that is resumed by its id although its plan must be confirmed again.
-    fn needs_confirmation(&self) -> Error {
+    pub fn needs_confirmation(&self) -> Error {
         let command = match self.state.spec.identity.kind {
             JobKind::Restore => "restore --merge",
             JobKind::Copy => "copy --merge",
             JobKind::Backup | JobKind::Clear => "clear",
         };
         let message = format!(
-            "job {} has not changed anything yet, and collection `{}` cannot be identified as the confirmed one",
+            "job {} has not changed anything yet, and collection `{}` cannot be identified as the confirmed one, or has grown",
             self.state.job,
             self.state.collection()
         );

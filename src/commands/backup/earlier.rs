@@ -7,12 +7,13 @@ use crate::commands::backup::lineage::{Lineage, open_base};
 use crate::commands::backup::{BackupOperation, LACKING, lease};
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
-    Continue, Marks, Same, ask, ask_activating, is_vouched_for, may_continue, record_move,
+    Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_for, may_continue, record_move,
 };
 use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::must_end;
 use crate::commands::session::is_published;
 use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, age};
+use crate::commands::session::shares::PLANNED;
 use crate::commands::source::Inactive;
 use crate::count::counted;
 use crate::error::Result;
@@ -38,8 +39,14 @@ impl BackupOperation<'_> {
         };
         if earlier.continues() && !is_published(state) {
             let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
-            let has_committed = !matches!(same, Same::Unknown(_)) || earlier.has_committed()?;
-            let next = may_continue(session, (state, client), &same, has_committed)?;
+            let next = match &same {
+                // No active tenant had an object when the shares were planned.
+                Same::Unknown(Doubt::NoMarks(_)) if PLANNED.is_in(state) => Continue::AsItIs,
+                Same::Unknown(_) if !PLANNED.is_in(state) && !earlier.has_committed()? => {
+                    Continue::PlanAgain
+                }
+                same => may_continue(session, (state, client), same, true)?,
+            };
             if next == Continue::PlanAgain {
                 earlier.fate = replaced(format!(
                     "job {job} has read nothing yet; the backup starts over"
@@ -53,7 +60,12 @@ impl BackupOperation<'_> {
                 ));
             }
         }
-        self.undo_changes(earlier, &same).await
+        self.undo_changes(earlier, &same).await?;
+        let is_known = same.is_yes() || is_vouched_for(session, &earlier.state, client, &same);
+        if self.is_confirmed_step && !earlier.continues() && !is_known {
+            return Err(earlier.needs_confirmation());
+        }
+        Ok(())
     }
 
     fn why_outdated(&self, earlier: &Earlier) -> Result<Option<String>> {

@@ -126,6 +126,7 @@ pub(super) fn back_up<'a>(
                 .step_of
                 .as_ref()
                 .map_or("--output", |_| "--backup-to"),
+            is_confirmed_step: driver.is_by_id && driver.step_of.is_some(),
             follow,
             sequel: None,
         })
@@ -169,6 +170,8 @@ struct BackupOperation<'a> {
     identity: Identity,
     /// The flag that names the destination.
     destination_flag: &'static str,
+    /// True if a clear follows that was confirmed only for the collection of the earlier job.
+    is_confirmed_step: bool,
     follow: Follow,
     sequel: Option<Sequel>,
 }

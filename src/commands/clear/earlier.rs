@@ -8,9 +8,11 @@ use crate::commands::clear::give_up::{close, undo_deletion};
 use crate::commands::clear::plan::{ClearPlan, chosen, plan_clear};
 use crate::commands::clear::recreate::{self, Undone};
 use crate::commands::clear::selected::total;
-use crate::commands::clear::{ClearInactive, ClearOptions, see_new_plan};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, see_new_plan};
 use crate::commands::driver::{Earlier, Fate};
-use crate::commands::identity::{Continue, Doubt, Marks, Same, ask, may_continue, record_move};
+use crate::commands::identity::{
+    Continue, Doubt, Marks, Same, ask, is_vouched_for, may_continue, record_move,
+};
 use crate::commands::obligations;
 use crate::commands::obligations::definition::Kept;
 use crate::commands::session::notes::JOURNAL_LOST;
@@ -18,7 +20,8 @@ use crate::commands::session::{Claimed, Session};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::Phase;
-use crate::model::Tenant;
+use crate::journal::{JobFolder, Obligation, State};
+use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, TenantStatus};
 
 /// Undoes the unfinished job. A collection that it has deleted is re-created, because only that job knows it. Tenants
@@ -40,6 +43,29 @@ pub(super) async fn undo(
         close(session, folder)?;
     }
     Ok(())
+}
+
+/// Deactivates the tenants that an interrupted run has activated to count them, so that the plan sees them as the user has
+/// confirmed them. A clear by id goes on with its activated tenants.
+pub(super) async fn deactivate_counted(
+    session: &Session,
+    (client, name): (&Client, &CollectionName),
+    (folder, state): (&JobFolder, &State),
+) -> Result<()> {
+    let is_woken = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
+    let is_by_id = state.spec.identity.setting("method") == Some(ClearMethod::ById.name());
+    if is_by_id
+        || !folder.obligations()?.iter().any(is_woken)
+        || recreate::may_have_deleted(folder)?
+    {
+        return Ok(());
+    }
+    let marks = Marks::read(folder, state, name)?;
+    let same = ask(&session.context().policy, client, name, &marks).await?;
+    match same.is_yes() || is_vouched_for(session, state, client, &same) {
+        true => obligations::settle(session, folder, client, name).await,
+        false => Ok(()),
+    }
 }
 
 /// The plan after an unfinished job was undone. A collection that was just re-created needs no comparison; any other
@@ -116,7 +142,9 @@ pub(super) async fn recognise(
             {
                 return Ok(Fate::Continues);
             }
-            job.tally.batches > 0 || JOURNAL_LOST.is_in(state)
+            job.tally.batches > 0
+                || JOURNAL_LOST.is_in(state)
+                || is_vouched_for(session, state, client, &same)
         }
         _ => true,
     };

@@ -156,6 +156,14 @@ impl Operation for ClearOperation<'_> {
             )))
     }
 
+    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+        if !earlier.continues() {
+            return Ok(());
+        }
+        let collection = (&*self.client, &self.request.collection);
+        earlier::deactivate_counted(self.session, collection, earlier.job()).await
+    }
+
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ClearPlan> {
         let mut plan = match self.confirmed.take() {
             Some(plan) => plan,

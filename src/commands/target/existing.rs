@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
-    Continue, Doubt, Marks, Same, ask, may_continue, record_move, refused, unfinished_writers,
+    Continue, Doubt, Marks, Same, ask, is_vouched_for, may_continue, record_move, refused,
+    unfinished_writers,
 };
 use crate::commands::obligations;
 use crate::commands::session::Session;
@@ -160,6 +161,7 @@ impl Existing<'_> {
         let marks = Marks::read(&earlier.folder, &earlier.state, self.name)?;
         let policy = self.session.context().policy;
         match ask(&policy, self.client, self.name, &marks).await? {
+            same if is_vouched_for(self.session, &earlier.state, self.client, &same) => Ok(true),
             Same::Unknown(_) => Ok(PLANNED.is_in(&earlier.state) || earlier.has_committed()?),
             // A different collection is refused later.
             Same::Yes(_) | Same::No(_) => Ok(true),
