@@ -34,7 +34,7 @@ impl Trial {
     /// Nothing identifies an empty collection with tenants, so the program asks the operator to confirm it.
     fn run_as_told(&self, words: &str) -> Ended {
         let ended = self.machine.run(words, Fault::None);
-        let is_asked = ended.code == Some(8) && ended.stderr.contains("hint: pass --moved");
+        let is_asked = ended.code == Some(8) && ended.stderr.contains("pass --moved");
         if is_asked && !self.machine.world.store().tenants("Article").is_empty() {
             return self.machine.run(&format!("{words} --moved"), Fault::None);
         }

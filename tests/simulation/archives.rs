@@ -10,8 +10,12 @@ use crate::sites::{Site, Sites};
 
 #[derive(Clone, Debug, Default)]
 pub struct Archive {
+    /// That of its job.
+    pub id: String,
     pub file: String,
     pub collection: String,
+    /// Its start, which a simulated pause moves back. Archives of different formats have no order within a second.
+    pub second: String,
     /// The step in which it has appeared.
     pub day: usize,
     pub is_complete: bool,
@@ -66,8 +70,10 @@ pub fn list(sites: &Sites, day: usize) -> Verdict<Vec<Archive>> {
         return Err(Finding::new("the archives cannot be listed", ended.stderr));
     }
     let archive = |line: &Value| Archive {
+        id: line["id"].as_str().unwrap().to_owned(),
         file: line["file"].as_str().unwrap().to_owned(),
         collection: line["collection"].as_str().unwrap().to_owned(),
+        second: line["started"].as_str().unwrap().to_owned(),
         day,
         is_complete: line["status"] == "complete" || line["status"] == "verified",
         is_verified: line["status"] == "verified",

@@ -17,7 +17,7 @@ use crate::plan::{Plan, Step};
 use crate::sites::{Site, Sites};
 
 /// The number of histories at the same time. Each one often waits for a retry.
-const THREADS: usize = 4;
+const THREADS: usize = 6;
 
 #[derive(Default)]
 pub struct Figures {
@@ -112,7 +112,17 @@ impl History {
             self.pass_days(step);
             if let Some(task) = Task::new(&self.sites, step, day, &self.archives) {
                 self.verb = step.command.verb();
-                writeln!(self.trace, "--- step {day}: {:?}", step.command).unwrap();
+                let Step {
+                    command,
+                    has_writers,
+                    ..
+                } = step;
+                let name = &task.source.name;
+                writeln!(
+                    self.trace,
+                    "--- step {day}: {command:?} of {name}, writers: {has_writers}"
+                )
+                .unwrap();
                 self.carry_out(&task, day)?;
             }
         }

@@ -107,6 +107,11 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
     let has_reason = match (code, command) {
         (2, _) => false,
         _ if is_replaced => true,
+        // A comparison does not wait for a node.
+        (3 | 13, _) if outcome.printed.contains("not compared: every replica") => outcome
+            .struck
+            .iter()
+            .any(|it| !it.is_crash() && !it.is_between_runs()),
         (3 | 13, Command::Compare) => {
             let archive = task.archive.as_ref().unwrap();
             archive.contents != collection.ledger.now
@@ -114,6 +119,13 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
                 || collection.tenants.values().any(|it| *it != Activity::Hot)
         }
         (13, Command::Clear(_)) if outcome.has(Fault::SecondRun) => true,
+        // The plan was made while the collection was half re-created.
+        (13, Command::Clear(_))
+            if outcome.has_restarted
+                && outcome.printed.contains("is re-created without objects") =>
+        {
+            true
+        }
         // The plan has counted a stale replica, so the operator has confirmed too few objects.
         (13, Command::Clear(_))
             if outcome.has(Fault::StaleNode) && outcome.printed.contains("it now holds") =>
@@ -124,6 +136,14 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         (3, Command::Move)
             if outcome.has(Fault::FullDisk)
                 && outcome.printed.contains("at the end of --drain") =>
+        {
+            true
+        }
+        // The tasks have ended, so what a stale replica has hidden from them cannot be read again.
+        (13, Command::Backup(_))
+            if task.step.shares > 0
+                && outcome.has_any(&[Fault::StaleNode, Fault::NodeDown])
+                && !sites.setup.names_nodes() =>
         {
             true
         }
@@ -143,6 +163,12 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         // The pause is simulated by an earlier start of the job, which no longer fits a name that it has chosen.
         (8, _)
             if outcome.has(Fault::LongPause) && outcome.printed.contains("all possible names") =>
+        {
+            true
+        }
+        // By the clock of the target, the job's last writes came hours after its last sign of life.
+        (8, _)
+            if outcome.has(Fault::ClockJump) && outcome.printed.contains("others have written") =>
         {
             true
         }
@@ -196,7 +222,13 @@ impl Judge<'_> {
         }
         if let Some(foreign) = &self.outcome.foreign {
             let store = self.sites.store(command.target_site().unwrap());
-            let is_untouched = store.dump(&self.task.target) == *foreign;
+            let mut found = store.dump(&self.task.target);
+            // A share cannot identify an empty collection with tenants. The count at the end tells.
+            if self.task.step.shares > 0 && self.sites.setup.has_tenants && !self.outcome.is_success
+            {
+                found.retain(|it| foreign.contains(it));
+            }
+            let is_untouched = found == *foreign;
             require(is_untouched, "a collection of somebody else is changed", "")?;
         }
         for collection in &collections {
@@ -257,7 +289,15 @@ impl Judge<'_> {
                 require(!is_blocked, "writes stay blocked", &name)?;
             }
         }
-        let left = archives::leftovers(self.sites);
+        let mut left = archives::leftovers(self.sites);
+        // A kill after the end of a job leaves its lease to the next backup of the collection.
+        for archive in self.archives.iter() {
+            let is_later = |it: &Archive| it.day > archive.day;
+            let has_ended = archive.day == self.day && self.outcome.is_success;
+            if !has_ended && !self.complete(&archive.collection).any(is_later) {
+                left.retain(|name| !name.ends_with(&format!(".{}.lease", archive.id)));
+            }
+        }
         let is_clean = left.is_empty() || !self.knows_every_job;
         require(is_clean, "files are left at the destination", left)
     }
@@ -330,6 +370,14 @@ impl Judge<'_> {
         }
         self.check_shape(Site::Main, &subject.name, &subject.tenants)?;
         subject.name.clone_from(&self.task.target);
+        if outcome.has_cancelled {
+            // The target is in use, so a cancellation does not deactivate its tenants.
+            for (tenant, activity) in store.tenants(&subject.name) {
+                if let (Some(known), Activity::Hot) = (subject.tenants.get_mut(&tenant), activity) {
+                    *known = activity;
+                }
+            }
+        }
         if outcome.has_lost_a_block() && !outcome.is_success {
             // The last writes may be only in the source, and the exit code has said so.
             subject.ledger = Ledger::starting_with(held(store, &subject.name)?);
@@ -417,7 +465,11 @@ impl Judge<'_> {
         let explained = source.ledger.explains(&archive.contents, promise);
         let details = |why| format!("{}: {why}", archive.file);
         explained.map_err(|why| Finding::new("an archive is not exact", details(why)))?;
-        let is_equal = archive.tenants == source.tenants;
+        // A second machine cannot know which tenants the first one has activated.
+        let is_equal = match self.outcome.has(Fault::SecondMachine) {
+            true => archive.tenants.keys().eq(source.tenants.keys()),
+            false => archive.tenants == source.tenants,
+        };
         require(
             is_equal,
             "the tenants of an archive differ",
@@ -432,7 +484,7 @@ impl Judge<'_> {
         for old in gone.iter().filter(|it| it.is_complete) {
             let newer = self
                 .complete(&old.collection)
-                .filter(|it| it.day >= old.day);
+                .filter(|it| it.second >= old.second);
             let keep_last = self.task.step.command.keep_last();
             let may_go = keep_last.is_some_and(|count| newer.count() >= count);
             require(may_go, "an archive is deleted too early", &old.file)?;

@@ -17,6 +17,7 @@ mod judge;
 mod model;
 mod operator;
 mod plan;
+mod races;
 mod run;
 mod sites;
 

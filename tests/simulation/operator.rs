@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use elysiactl::sandbox::{Activity, Dumped};
 use fastrand::Rng;
 use serde_json::Value;
 use support::program::Ended;
@@ -23,6 +24,9 @@ const CALM_RUNS: usize = 3;
 
 /// Only `jobs resume` takes over a clear from a checkpoint.
 const NEEDS_ID: &str = "its process may still be alive";
+
+/// A clear asks for a new confirmation.
+const NEEDS_PLAN: &str = "cannot be identified as the confirmed one";
 
 /// Carries out one step.
 pub struct Operator<'a> {
@@ -82,7 +86,8 @@ impl Operator<'_> {
                     return Ok(false);
                 }
                 Some(5) if is_calm => {}
-                Some(8) if ended.stderr.contains(NEEDS_ID) => {}
+                Some(8) if ended.stderr.contains(NEEDS_ID) || self.must_restart(&ended) => {}
+                Some(8) if ended.stderr.contains(NEEDS_PLAN) && self.may_need_plan() => {}
                 Some(code) if is_calm || code == 3 || code == 13 => {
                     judge::exit_code(self.sites, self.task, &self.outcome, code)?;
                     return Ok(true);
@@ -93,6 +98,19 @@ impl Operator<'_> {
         }
         let what = "the command does not finish after the faults have stopped";
         Err(Finding::new(what, ""))
+    }
+
+    /// True if an interrupted `--restart` has deleted the target, so that the program asks for another one.
+    fn must_restart(&self, last: &Ended) -> bool {
+        self.outcome.has_restarted && last.stderr.contains("no longer exists at")
+    }
+
+    /// True if the first plan may have counted a stale replica, or if no active tenant has an object.
+    fn may_need_plan(&self) -> bool {
+        let (tenants, store) = (&self.task.source.tenants, self.sites.store(Site::Main));
+        let is_active = |it: &Dumped| tenants.get(&it.tenant) == Some(&Activity::Hot);
+        self.outcome.has(Fault::StaleNode) && !self.outcome.has(Fault::Recreation)
+            || !tenants.is_empty() && !store.dump(&self.task.source.name).iter().any(is_active)
     }
 
     fn typed_line(&self) -> String {
@@ -111,7 +129,10 @@ impl Operator<'_> {
             (0..2).for_each(|_| sites.application().write(step.subject));
         }
         for strike in &attempt.strikes {
-            if strike.fault.is_between_runs() {
+            // `jobs finish` repeats the verdict of the last task, whatever has become of the target since.
+            let is_late = strike.fault == Fault::ForeignTarget
+                && self.outcome.printed.contains("done: restore");
+            if strike.fault.is_between_runs() && !is_late {
                 self.note(strike.fault, "the start");
                 self.strike(strike.fault);
             }
@@ -198,6 +219,11 @@ impl Operator<'_> {
         if !command.is_job() {
             return Some(typed);
         }
+        let recovery = if self.must_restart(last) {
+            Recovery::Restart
+        } else {
+            recovery
+        };
         // `--force` and `--restart` would confirm the deletion of a collection that the operator has never seen.
         let is_replaced = self.outcome.foreign.is_some()
             || self.outcome.has(Fault::Recreation) && matches!(command, Command::Clear(_));
@@ -210,6 +236,9 @@ impl Operator<'_> {
         } else {
             ""
         };
+        if last.stderr.contains(NEEDS_PLAN) && self.may_need_plan() {
+            return Some(format!("{} --moved", self.resume_line()));
+        }
         if (recovery == Recovery::Printed || last.stderr.contains(NEEDS_ID))
             && !is_lost
             && let Some(printed) = printed_command(last)
@@ -260,7 +289,9 @@ impl Operator<'_> {
 
     fn run(&mut self, line: &str, strikes: &[Strike], is_calm: bool) -> Verdict<Ended> {
         let (sites, step) = (self.sites, self.task.step);
-        let _ = std::fs::remove_dir(sites.path(SUCCESS_MARK));
+        if !self.outcome.is_success {
+            let _ = std::fs::remove_dir(sites.path(SUCCESS_MARK));
+        }
         if is_calm {
             sites.store(Site::Main).repair_replicas();
         }
@@ -339,7 +370,10 @@ impl Operator<'_> {
             let Some(id) = self.unfinished().pop_first() else {
                 return Ok(());
             };
-            if self.outcome.is_success && !self.outcome.has_cancelled {
+            // `--restart` makes a second run of several collections, and the operator may have finished the first one.
+            let is_second = self.outcome.has_restarted
+                && matches!(self.task.step.command, Command::Backup(it) if it.is_of_all);
+            if self.outcome.is_success && !self.outcome.has_cancelled && !is_second {
                 return Err(Finding::new("a job is unfinished after exit code 0", id));
             }
             self.outcome.has_cancelled = true;

@@ -222,7 +222,7 @@ fn command(random: &mut Rng, setup: &Setup) -> Command {
 
 impl Step {
     fn random(random: &mut Rng, command: Command, setup: &Setup) -> Self {
-        let count = weighted(random, &[(1, 1), (2, 2), (3, 3), (4, 2)]);
+        let count = weighted(random, &[(1, 1), (2, 1), (4, 2), (6, 2), (8, 2)]);
         let attempts = (0..count).map(|number| Attempt::random(random, command, setup, number));
         let attempts = attempts.collect();
         let is_unchanged = command == Command::Compare && random.u8(..3) > 0;

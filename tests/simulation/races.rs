@@ -1,0 +1,220 @@
+//! Findings that need one exact order of events, which a plan cannot give.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
+use serde_json::json;
+use support::program::{Moment, World};
+
+const NAME: &str = "Article";
+const ACTIVATION: (&str, &str) = ("PUT", "/v1/schema/Article/tenants");
+
+/// Creates the collection with an active tenant and an inactive one.
+fn create_with_tenants(store: &Store, objects: usize, seed: u64) {
+    let mut definition = sample_definition(NAME);
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    store.create(&definition).unwrap();
+    store.add_tenant(NAME, "a", Activity::Hot);
+    store.add_tenant(NAME, "b", Activity::Cold);
+    store.fill(NAME, objects, 4, seed);
+}
+
+/// Three nodes, each with the ten objects of the collection.
+fn cluster() -> Store {
+    let cluster = Store::cluster(3);
+    let mut definition = sample_definition(NAME);
+    definition["replicationConfig"] =
+        json!({"factor": 3, "deletionStrategy": "TimeBasedResolution"});
+    cluster.create(&definition).unwrap();
+    cluster.fill(NAME, 10, 4, 1);
+    cluster
+}
+
+#[test]
+fn a_deletion_and_an_insertion_during_the_comparison_of_ids_are_no_unlisted_object() {
+    let world = World::with(10);
+    let (store, objects) = (world.store().clone(), world.store().dump(NAME));
+    let (early, late) = (objects[0].id, objects[1].id);
+    let inserted = store.object(NAME, "", late).map(|it| (*it).clone());
+    // Each change waits for the next request of its kind: a count, a listing, a count.
+    let changes = Mutex::new(vec![
+        ("POST", late, inserted),
+        ("GET", late, None),
+        ("POST", early, None),
+    ]);
+    let has_read = std::sync::OnceLock::new();
+    world.sandbox.on_request(move |request| {
+        let is_listing = request.path.starts_with("/v1/objects?");
+        if is_listing && request.path.contains("vector") {
+            has_read.get_or_init(|| ());
+        } else if has_read.get().is_some()
+            && request.status.is_none()
+            && (is_listing || request.path == "/v1/graphql")
+            && let Some((_, id, object)) =
+                changes.lock().unwrap().pop_if(|it| it.0 == request.method)
+        {
+            store.put(NAME, "", id, object);
+        }
+    });
+    let ended = world.run("col backup Article -o b").with(0);
+    assert!(ended.stderr.contains("2 objects deleted"), "{ended:#?}");
+    assert_eq!(world.store().count(NAME), 9);
+}
+
+#[test]
+fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
+    let world = World::new(Settings::default());
+    create_with_tenants(world.store(), 20, 1);
+    let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
+    let (destination, has_failed) = (world.path().join("b"), std::sync::Once::new());
+    world.sandbox.on_request(move |_| {
+        let mut files = std::fs::read_dir(&destination)
+            .into_iter()
+            .flatten()
+            .flatten();
+        let is_published = files.any(|it| it.file_name().to_string_lossy().starts_with(NAME));
+        if is_published && store.tenants(NAME).get("b") == Some(&Activity::Hot) {
+            has_failed.call_once(|| _ = faults.add(Rule::any(When::Always, support::status(401))));
+        }
+    });
+    world
+        .run("col backup Article -o b --activate-tenants --verify")
+        .with(12);
+    world.sandbox.faults().clear();
+    support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
+    create_with_tenants(world.store(), 20, 2);
+
+    let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
+    assert!(ended.with(8).stderr.contains("cannot undo"));
+    assert_eq!(world.hidden("b"), [""; 0]);
+}
+
+#[test]
+fn a_clear_of_an_empty_collection_with_tenants_continues_with_the_flag_that_it_asks_for() {
+    for (method, is_by_id) in [
+        ("by-id", false),
+        ("by-id", true),
+        ("recreate", false),
+        ("recreate", true),
+    ] {
+        let world = World::new(Settings::default());
+        create_with_tenants(world.store(), 0, 1);
+        let typed =
+            format!("col clear Article --force --method {method} --activate-tenants --resume");
+        world.run_killed(&typed, 1, ACTIVATION, Moment::After);
+        let by_id = format!("jobs resume {}", world.unfinished().unwrap());
+        let resume = if is_by_id { by_id } else { typed };
+        assert!(world.run(&resume).with(8).stderr.contains("pass --moved"));
+        world.run(&format!("{resume} --moved")).with(0);
+        assert_eq!(world.store().tenants(NAME)["b"], Activity::Cold);
+        assert_eq!(world.unfinished(), None);
+    }
+}
+
+#[test]
+fn a_merge_into_an_empty_collection_with_tenants_continues_with_the_flag_that_it_asks_for() {
+    let world = World::new(Settings::default());
+    create_with_tenants(world.store(), 20, 1);
+    world.store().set_activity(NAME, "b", Activity::Hot);
+    let (objects, archive) = (
+        world.store().dump(NAME),
+        world.run("col backup Article -o b").with(0).path(),
+    );
+    world.run("col clear Article --force").with(0);
+    let merge = format!("col restore {} --merge --force", archive.display());
+    world.run_killed(&merge, 1, ("POST", "/v1/batch/objects"), Moment::Before);
+    let resume = format!("jobs resume {}", world.unfinished().unwrap());
+    assert!(world.run(&resume).with(8).stderr.contains("pass --moved"));
+    world.run(&format!("{resume} --moved")).with(0);
+    assert_eq!(world.store().dump(NAME), objects);
+}
+
+#[test]
+fn a_clear_continues_after_a_kill_while_it_counted_an_inactive_tenant() {
+    for is_by_id in [false, true] {
+        let world = World::new(Settings::default());
+        create_with_tenants(world.store(), 20, 1);
+        let typed = "col clear Article --force --activate-tenants --resume";
+        world.run_killed(typed, 1, ACTIVATION, Moment::After);
+        let by_id = format!("jobs resume {}", world.unfinished().unwrap());
+        world.run(if is_by_id { &by_id } else { typed }).with(0);
+        assert_eq!(world.store().tenants(NAME)["b"], Activity::Cold);
+        assert_eq!(world.store().count(NAME), 0);
+    }
+}
+
+#[test]
+fn the_id_of_the_backup_before_a_clear_does_not_clear_another_collection() {
+    let world = World::new(Settings::default());
+    create_with_tenants(world.store(), 20, 1);
+    let clear = "col clear Article --force --backup-to b --skip-inactive --batch-size 7";
+    world.run_killed(
+        clear,
+        1,
+        ("GET", "/v1/objects?class=Article&limit=7"),
+        Moment::Before,
+    );
+    support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
+    create_with_tenants(world.store(), 20, 2);
+    let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
+    assert!(ended.with(8).stderr.contains("see and confirm the plan"));
+    assert_eq!(world.store().count(NAME), 20);
+}
+
+#[test]
+fn a_collection_without_objects_in_active_tenants_is_backed_up_in_shares() {
+    let world = World::new(Settings::default());
+    create_with_tenants(world.store(), 20, 1);
+    world.store().set_activity(NAME, "a", Activity::Cold);
+    let task = "col backup Article -o b --activate-tenants --checkpoint c --run-id one --partition";
+    world.run(&format!("{task} 0/2")).with(0);
+    let archive = world.run(&format!("{task} 1/2")).with(0).path();
+    let verdict = elysiactl::archive::verify(&world.path().join(archive));
+    assert_eq!(verdict.unwrap().object_count, 20);
+    assert!(
+        world
+            .store()
+            .tenants(NAME)
+            .values()
+            .all(|it| *it == Activity::Cold)
+    );
+}
+
+#[test]
+fn an_insertion_and_a_deletion_do_not_hide_an_object_that_a_replica_lacks() {
+    let cluster = cluster();
+    let deleted = cluster.dump(NAME)[0].id;
+    cluster.set_down(3, true);
+    cluster.fill(NAME, 1, 4, 2);
+    cluster.set_down(3, false);
+    cluster.advance_clock(Duration::from_hours(1));
+    let world = World::over(Settings::default(), cluster.node(3));
+    let (page, store) = (
+        ("GET", "/v1/objects?class=Article&limit=50"),
+        cluster.clone(),
+    );
+    world.at_request(1, page, move || store.fill(NAME, 1, 4, 3));
+    world.at_request(2, page, move || cluster.put(NAME, "", deleted, None));
+    let ended = world.run("col backup Article -o b --batch-size 50 --retry-for 1ms");
+    assert!(ended.with(5).stderr.contains("is stale"));
+}
+
+#[test]
+fn one_lost_reply_of_a_node_does_not_make_a_comparison_incomplete() {
+    let cluster = cluster();
+    let nodes = [1, 2, 3].map(|it| World::over(Settings::default(), cluster.node(it)));
+    let archive = nodes[0].run("col backup Article -o b").with(0).path();
+    let lost = Rule::new("GET", "/v1/objects?", When::Nth(1..=1), Fault::ResetAfter);
+    let rule = nodes[2].sandbox.faults().add(lost);
+    let flags = nodes
+        .each_ref()
+        .map(|it| format!("--node-url {}", it.sandbox.url()));
+    let words = format!(
+        "col verify {} --live Article {}",
+        archive.display(),
+        flags.join(" ")
+    );
+    nodes[0].run(&words).with(0);
+    assert_eq!(nodes[2].sandbox.faults().struck(rule), 1);
+}
