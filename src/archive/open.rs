@@ -105,7 +105,8 @@ impl Archive {
     /// The same, with everything that the user says.
     pub(crate) fn open_with(path: &Path, policy: &Policy, told: &Told) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
-        let mut archive = Archive::find(storage, name, told)?;
+        let found = Archive::find(storage, name, told);
+        let mut archive = found.map_err(|error| with_its_folder(error, path, policy))?;
         // The reader of another program's file adds the tenant itself.
         if let Some(name) = &told.reading.tenant_for_all
             && let Some(opened) = Arc::get_mut(&mut archive.0)
@@ -172,6 +173,7 @@ impl Archive {
     pub(crate) fn open_to_check(path: &Path, policy: &Policy) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
         Archive::open_to_check_in(&storage, name)
+            .map_err(|error| with_its_folder(error, path, policy))
     }
 
     /// The same for the archive `key` of a storage.
@@ -401,6 +403,31 @@ pub(crate) fn split_path<'a>(
         })?;
     let folder = path.parent().unwrap_or(Path::new(""));
     Ok((storage::open(folder, policy)?, name))
+}
+
+/// A hint for a file that belongs to a folder archive; `None` for any other path.
+pub(super) fn name_its_folder(path: &Path, policy: &Policy) -> Option<String> {
+    let is_described = ["manifest.json", "metadata.json", "schema.json"]
+        .iter()
+        .any(|it| path.ends_with(it));
+    let folder = path.ancestors().nth(1 + usize::from(is_part(path)));
+    let storage = storage::open(folder.filter(|_| is_described || is_part(path))?, policy).ok()?;
+    let has = |name| storage.exists(name).unwrap_or(false);
+    (has("manifest.json") && has("metadata.json")).then(|| {
+        let folder = storage.path("");
+        format!(
+            "this file belongs to an archive; name its folder, `{}`",
+            folder.display()
+        )
+    })
+}
+
+/// An error about a file of a folder archive points to the folder.
+fn with_its_folder(error: Error, path: &Path, policy: &Policy) -> Error {
+    match name_its_folder(path, policy) {
+        Some(hint) => error.with_hint(hint),
+        None => error,
+    }
 }
 
 /// True for a path such as `objects/part-00000-00000001.jsonl.zst`.

@@ -16,7 +16,7 @@ use super::header::{Header, mark};
 use super::layout::folder::manifest::read_all;
 use super::layout::foreign::{Objects, Reading, Survey};
 use super::layout::{Location, Sealed, Taken, UnitReader as _};
-use super::open::split_path;
+use super::open::{name_its_folder, split_path};
 use super::tenants::hash_of;
 use super::trailer::Ending;
 use super::unfinished::UnfinishedArchive;
@@ -32,6 +32,15 @@ const BUDGET: Budget = Budget::of(1000, 2 << 20);
 /// Writes new checksums for the archive at `path` in its current state. Converts a document of another program to our
 /// format.
 pub async fn reseal(path: &Path) -> Result<Sealed> {
+    if let Some(hint) = name_its_folder(path, &hurried()) {
+        let message = format!(
+            "new checksums for `{}` alone would damage its archive",
+            path.display()
+        );
+        return Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was changed")
+            .with_hint(hint));
+    }
     let (storage, name) = split_path(path, &hurried())?;
     reseal_in(storage, name).await.map_err(|error| {
         error.within(format_args!(

@@ -296,19 +296,30 @@ fn a_printed_listing_names_the_destination() {
 }
 
 #[test]
-fn one_part_is_not_taken_for_its_archive() {
+fn one_file_of_a_folder_is_not_taken_for_its_archive() {
     let world = World::with(3);
     let archive = world
         .run("col backup Article -o b --format jsonl")
         .with(0)
         .path();
-    let folder = format!("{}/objects", archive.display());
-    let ended = world.run(&format!(
-        "col verify {folder}/{}",
-        world.archives(&folder)[0]
-    ));
+    let archive = archive.display();
+    let part = format!(
+        "objects/{}",
+        world.archives(&format!("{archive}/objects"))[0]
+    );
+    let ended = world.run(&format!("col verify {archive}/{part}"));
     assert!(
         ended.stderr.contains("this is one part of an archive"),
         "{ended:#?}"
     );
+    let hint = format!("name its folder, `{archive}");
+    for file in ["metadata.json", "manifest.json", "schema.json", &part] {
+        let ended = world
+            .run(&format!("col verify --reseal {archive}/{file}"))
+            .with(2);
+        assert!(ended.stderr.contains(&hint), "{ended:#?}");
+        let ended = world.run(&format!("col verify {archive}/{file}"));
+        assert!(file == part || ended.stderr.contains(&hint), "{ended:#?}");
+    }
+    world.run(&format!("col verify {archive}")).with(0);
 }
