@@ -12,7 +12,9 @@ pub(super) use tenants::{activate, deactivate};
 
 use std::collections::BTreeSet;
 
-use crate::commands::identity::{Doubt, Guard, Marks, Same, as_source, ask, is_vouched_for};
+use crate::commands::identity::{
+    Doubt, Guard, Marks, Same, as_source, ask, is_home, is_vouched_at_home,
+};
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -203,13 +205,10 @@ pub(super) async fn settle_by(
     (client, name): (&Client, &CollectionName),
     same: &Same,
 ) -> Result<()> {
-    let is_home = state
-        .address
-        .as_deref()
-        .is_none_or(|home| home == client.address());
+    let is_home = is_home(state, client);
     match same {
         Same::Yes(_) => settle(session, folder, client, name).await,
-        same if is_home && is_vouched_for(session, state, client, same) => {
+        same if is_vouched_at_home(session, state, client, same) => {
             settle(session, folder, client, name).await
         }
         Same::No(why) if session.is_moved && is_home => {

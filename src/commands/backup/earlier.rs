@@ -7,7 +7,8 @@ use crate::commands::backup::lineage::{Lineage, open_base};
 use crate::commands::backup::{BackupOperation, LACKING, lease};
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
-    Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_for, may_continue, record_move,
+    Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_at_home, is_vouched_for,
+    may_continue, record_move,
 };
 use crate::commands::obligations;
 use crate::commands::obligations::blocked_writes::must_end;
@@ -61,7 +62,7 @@ impl BackupOperation<'_> {
             }
         }
         self.undo_changes(earlier, &same).await?;
-        let is_known = same.is_yes() || is_vouched_for(session, &earlier.state, client, &same);
+        let is_known = same.is_yes() || is_vouched_at_home(session, &earlier.state, client, &same);
         if self.is_confirmed_step && !earlier.continues() && !is_known {
             return Err(earlier.needs_confirmation());
         }

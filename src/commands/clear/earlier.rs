@@ -11,7 +11,7 @@ use crate::commands::clear::selected::total;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, see_new_plan};
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
-    Continue, Doubt, Marks, Same, ask, is_vouched_for, may_continue, record_move,
+    Continue, Doubt, Marks, Same, ask, is_vouched_at_home, may_continue, record_move,
 };
 use crate::commands::obligations;
 use crate::commands::obligations::definition::Kept;
@@ -62,7 +62,7 @@ pub(super) async fn deactivate_counted(
     }
     let marks = Marks::read(folder, state, name)?;
     let same = ask(&session.context().policy, client, name, &marks).await?;
-    match same.is_yes() || is_vouched_for(session, state, client, &same) {
+    match same.is_yes() || is_vouched_at_home(session, state, client, &same) {
         true => obligations::settle(session, folder, client, name).await,
         false => Ok(()),
     }
@@ -144,7 +144,7 @@ pub(super) async fn recognise(
             }
             job.tally.batches > 0
                 || JOURNAL_LOST.is_in(state)
-                || is_vouched_for(session, state, client, &same)
+                || is_vouched_at_home(session, state, client, &same)
         }
         _ => true,
     };

@@ -10,7 +10,7 @@ use crate::commands::clear::recreate;
 use crate::commands::clear::selected::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::driver::Earlier;
-use crate::commands::identity::{Marks, Same, first_witnesses, is_vouched_for};
+use crate::commands::identity::{Marks, Same, first_witnesses, is_vouched_at_home};
 use crate::commands::lookup::LiveCollection;
 use crate::commands::obligations::definition;
 use crate::commands::obligations::definition::Kept;
@@ -511,7 +511,7 @@ async fn is_agreed_to(
     }
     Ok(match same {
         Same::Unknown(_) => {
-            earlier.has_committed()? || is_vouched_for(session, state, client, &same)
+            earlier.has_committed()? || is_vouched_at_home(session, state, client, &same)
         }
         // A different collection is refused later.
         Same::Yes(_) | Same::No(_) => true,

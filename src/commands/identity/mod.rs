@@ -227,17 +227,29 @@ pub(super) fn is_vouched_for(
     client: &Client,
     same: &Same,
 ) -> bool {
-    let is_home = state
-        .address
-        .as_deref()
-        .is_none_or(|home| home == client.address());
     session.is_moved
         && match same {
             Same::Yes(_) => true,
             Same::No(_) => false,
-            Same::Unknown(Doubt::NotFound(..) | Doubt::Inactive(_)) => is_home,
+            Same::Unknown(Doubt::NotFound(..) | Doubt::Inactive(_)) => is_home(state, client),
             Same::Unknown(Doubt::NoMarks(_)) => true,
         }
+}
+
+/// True at the address of the job.
+pub(super) fn is_home(state: &State, client: &Client) -> bool {
+    let home = state.address.as_deref();
+    home.is_none_or(|home| home == client.address())
+}
+
+/// Like [`is_vouched_for`], where that takes the place of a confirmation. At a new address the user must see the plan.
+pub(super) fn is_vouched_at_home(
+    session: &Session,
+    state: &State,
+    client: &Client,
+    same: &Same,
+) -> bool {
+    is_home(state, client) && is_vouched_for(session, state, client, same)
 }
 
 /// Decides whether a resumed job may continue.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
-    Continue, Doubt, Marks, Same, ask, is_vouched_for, may_continue, record_move, refused,
+    Continue, Doubt, Marks, Same, ask, is_vouched_at_home, may_continue, record_move, refused,
     unfinished_writers,
 };
 use crate::commands::obligations;
@@ -161,7 +161,9 @@ impl Existing<'_> {
         let marks = Marks::read(&earlier.folder, &earlier.state, self.name)?;
         let policy = self.session.context().policy;
         match ask(&policy, self.client, self.name, &marks).await? {
-            same if is_vouched_for(self.session, &earlier.state, self.client, &same) => Ok(true),
+            same if is_vouched_at_home(self.session, &earlier.state, self.client, &same) => {
+                Ok(true)
+            }
             Same::Unknown(_) => Ok(PLANNED.is_in(&earlier.state) || earlier.has_committed()?),
             // A different collection is refused later.
             Same::Yes(_) | Same::No(_) => Ok(true),
