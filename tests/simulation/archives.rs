@@ -1,5 +1,6 @@
 //! Finds the archives at the destination, and reads them by restoring them to a server without faults.
 
+use elysiactl::sandbox::Activity;
 use serde_json::Value;
 use support::program::{is_lasting, start};
 
@@ -30,6 +31,11 @@ pub struct Archive {
 impl Archive {
     pub fn path(&self, sites: &Sites) -> String {
         format!("{}/{}", sites.destination(), self.file)
+    }
+
+    pub fn has_active_objects(&self) -> bool {
+        let is_active = |tenant| self.tenants.get(tenant) != Some(&Activity::Cold);
+        self.contents.keys().any(|(tenant, _)| is_active(tenant))
     }
 
     /// Fills in the contents and the tenants.

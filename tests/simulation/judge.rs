@@ -9,6 +9,7 @@ use crate::archives::{self, Archive};
 use crate::commands::{Clear, Command, SUCCESS_MARK, Task, standby};
 use crate::faults::Fault;
 use crate::model::{self, Collection, Contents, Ledger, Promise, Tenants};
+use crate::plan::Setup;
 use crate::sites::{Site, Sites};
 
 /// A broken promise.
@@ -66,6 +67,11 @@ impl Outcome {
     pub fn has_spoiled_standby(&self, task: &Task<'_>) -> bool {
         let is_first = !task.has_standby || self.has(Fault::LostStateFolder);
         task.step.command == Command::Sync && is_first && self.has_cancelled && !self.is_success
+    }
+
+    /// True if a plan may have counted a stale replica. An old server counts one, and some deletions are never repaired.
+    pub fn may_miscount(&self, setup: &Setup) -> bool {
+        self.has(Fault::StaleNode) || setup.cluster.is_some() && setup.is_old()
     }
 
     fn has_any(&self, faults: &[Fault]) -> bool {
@@ -128,9 +134,19 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         }
         // The plan has counted a stale replica, so the operator has confirmed too few objects.
         (13, Command::Clear(_))
-            if outcome.has(Fault::StaleNode) && outcome.printed.contains("it now holds") =>
+            if outcome.may_miscount(&sites.setup) && outcome.printed.contains("now holds") =>
         {
             true
+        }
+        // Nothing shows that an empty collection with tenants is still what a finished job has left.
+        (8, Command::Restore { .. })
+            if may_be_done && outcome.printed.contains("already restored") =>
+        {
+            sites.setup.has_tenants
+                && task
+                    .archive
+                    .as_ref()
+                    .is_some_and(|it| !it.has_active_objects())
         }
         // A run that cannot record the end of its block still ends it. The next one cannot tell when that happened.
         (3, Command::Move)

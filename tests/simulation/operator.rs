@@ -109,7 +109,7 @@ impl Operator<'_> {
     fn may_need_plan(&self) -> bool {
         let (tenants, store) = (&self.task.source.tenants, self.sites.store(Site::Main));
         let is_active = |it: &Dumped| tenants.get(&it.tenant) == Some(&Activity::Hot);
-        self.outcome.has(Fault::StaleNode) && !self.outcome.has(Fault::Recreation)
+        self.outcome.may_miscount(&self.sites.setup) && !self.outcome.has(Fault::Recreation)
             || !tenants.is_empty() && !store.dump(&self.task.source.name).iter().any(is_active)
     }
 
@@ -128,6 +128,8 @@ impl Operator<'_> {
         if step.has_writers && !is_first {
             (0..2).for_each(|_| sites.application().write(step.subject));
         }
+        // The server tells its time in whole seconds, so a clear by id takes objects of its first second for older ones.
+        sites.pass_time(Duration::from_secs(2));
         for strike in &attempt.strikes {
             // `jobs finish` repeats the verdict of the last task, whatever has become of the target since.
             let is_late = strike.fault == Fault::ForeignTarget

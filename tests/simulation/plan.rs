@@ -169,6 +169,10 @@ impl Setup {
         self.version == NEW
     }
 
+    pub fn is_old(&self) -> bool {
+        self.version == OLD
+    }
+
     pub fn names_nodes(&self) -> bool {
         self.cluster.as_ref().is_some_and(|it| it.names_nodes)
     }

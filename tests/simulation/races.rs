@@ -218,3 +218,18 @@ fn one_lost_reply_of_a_node_does_not_make_a_comparison_incomplete() {
     nodes[0].run(&words).with(0);
     assert_eq!(nodes[2].sandbox.faults().struck(rule), 1);
 }
+
+#[test]
+fn a_clear_by_id_that_resumes_in_its_last_stage_keeps_the_objects_of_a_new_collection() {
+    let world = World::new(Settings::default());
+    create_with_tenants(world.store(), 6, 1);
+    let clear = "col clear Article --force --method by-id --skip-inactive";
+    world.run_killed(clear, 1, ("DELETE", "/v1/objects/"), Moment::Before);
+    world.store().advance_clock(Duration::from_secs(2));
+    support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
+    create_with_tenants(world.store(), 20, 2);
+    world
+        .run(&format!("jobs resume {}", world.unfinished().unwrap()))
+        .with(3);
+    assert_eq!(world.store().count(NAME), 20);
+}
