@@ -138,6 +138,12 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         {
             true
         }
+        // The finished job has deactivated them.
+        (3, Command::Restore { .. } | Command::Copy { .. })
+            if may_be_done && outcome.printed.contains("inactive tenant") =>
+        {
+            true
+        }
         // Nothing shows that an empty collection with tenants is still what a finished job has left.
         (8, Command::Restore { .. })
             if may_be_done && outcome.printed.contains("already restored") =>

@@ -3,7 +3,9 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
+use elysiactl::sandbox::{
+    Activity, Fault, Rule, Settings, Store, When, sample_definition, sample_id,
+};
 use serde_json::json;
 use support::program::{Moment, World};
 
@@ -20,6 +22,22 @@ fn create_with_tenants(store: &Store, objects: usize, seed: u64) {
     store.fill(NAME, objects, 4, seed);
 }
 
+/// Refuses the key as soon as the folder `b` has an archive and this tenant is active.
+fn fail_once_published(world: &World, tenant: &'static str) {
+    let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
+    let (destination, has_failed) = (world.path().join("b"), std::sync::Once::new());
+    world.sandbox.on_request(move |_| {
+        let mut files = std::fs::read_dir(&destination)
+            .into_iter()
+            .flatten()
+            .flatten();
+        let is_published = files.any(|it| it.file_name().to_string_lossy().starts_with(NAME));
+        if is_published && store.tenants(NAME).get(tenant) == Some(&Activity::Hot) {
+            has_failed.call_once(|| _ = faults.add(Rule::any(When::Always, support::status(401))));
+        }
+    });
+}
+
 /// Three nodes, each with the ten objects of the collection.
 fn cluster() -> Store {
     let cluster = Store::cluster(3);
@@ -28,6 +46,16 @@ fn cluster() -> Store {
         json!({"factor": 3, "deletionStrategy": "TimeBasedResolution"});
     cluster.create(&definition).unwrap();
     cluster.fill(NAME, 10, 4, 1);
+    cluster
+}
+
+/// The same with an eleventh object, which node 3 lacks.
+fn cluster_with_a_stale_node() -> Store {
+    let cluster = cluster();
+    cluster.set_down(3, true);
+    cluster.fill(NAME, 1, 4, 2);
+    cluster.set_down(3, false);
+    cluster.advance_clock(Duration::from_hours(1));
     cluster
 }
 
@@ -66,18 +94,7 @@ fn a_deletion_and_an_insertion_during_the_comparison_of_ids_are_no_unlisted_obje
 fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
     let world = World::new(Settings::default());
     create_with_tenants(world.store(), 20, 1);
-    let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
-    let (destination, has_failed) = (world.path().join("b"), std::sync::Once::new());
-    world.sandbox.on_request(move |_| {
-        let mut files = std::fs::read_dir(&destination)
-            .into_iter()
-            .flatten()
-            .flatten();
-        let is_published = files.any(|it| it.file_name().to_string_lossy().starts_with(NAME));
-        if is_published && store.tenants(NAME).get("b") == Some(&Activity::Hot) {
-            has_failed.call_once(|| _ = faults.add(Rule::any(When::Always, support::status(401))));
-        }
-    });
+    fail_once_published(&world, "b");
     world
         .run("col backup Article -o b --activate-tenants --verify")
         .with(12);
@@ -146,20 +163,28 @@ fn a_clear_continues_after_a_kill_while_it_counted_an_inactive_tenant() {
 
 #[test]
 fn the_id_of_the_backup_before_a_clear_does_not_clear_another_collection() {
-    let world = World::new(Settings::default());
-    create_with_tenants(world.store(), 20, 1);
     let clear = "col clear Article --force --backup-to b --skip-inactive --batch-size 7";
-    world.run_killed(
-        clear,
-        1,
-        ("GET", "/v1/objects?class=Article&limit=7"),
-        Moment::Before,
-    );
-    support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
-    create_with_tenants(world.store(), 20, 2);
-    let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
-    assert!(ended.with(8).stderr.contains("see and confirm the plan"));
-    assert_eq!(world.store().count(NAME), 20);
+    for is_published in [false, true] {
+        let world = World::new(Settings::default());
+        create_with_tenants(world.store(), 20, 1);
+        if is_published {
+            fail_once_published(&world, "a");
+            world.run(clear).with(12);
+            world.sandbox.faults().clear();
+        } else {
+            world.run_killed(
+                clear,
+                1,
+                ("GET", "/v1/objects?class=Article&limit=7"),
+                Moment::Before,
+            );
+        }
+        support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
+        create_with_tenants(world.store(), 20, 2);
+        let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
+        assert!(ended.with(8).stderr.contains("see and confirm the plan"));
+        assert_eq!(world.store().count(NAME), 20);
+    }
 }
 
 #[test]
@@ -183,12 +208,8 @@ fn a_collection_without_objects_in_active_tenants_is_backed_up_in_shares() {
 
 #[test]
 fn an_insertion_and_a_deletion_do_not_hide_an_object_that_a_replica_lacks() {
-    let cluster = cluster();
-    let deleted = cluster.dump(NAME)[0].id;
-    cluster.set_down(3, true);
-    cluster.fill(NAME, 1, 4, 2);
-    cluster.set_down(3, false);
-    cluster.advance_clock(Duration::from_hours(1));
+    let cluster = cluster_with_a_stale_node();
+    let deleted = sample_id(NAME, 1, 0);
     let world = World::over(Settings::default(), cluster.node(3));
     let (page, store) = (
         ("GET", "/v1/objects?class=Article&limit=50"),
@@ -232,4 +253,16 @@ fn a_clear_by_id_that_resumes_in_its_last_stage_keeps_the_objects_of_a_new_colle
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
         .with(3);
     assert_eq!(world.store().count(NAME), 20);
+}
+
+#[test]
+fn a_missed_object_that_is_rewritten_before_the_second_listing_leaves_the_backup_unproven() {
+    let cluster = cluster_with_a_stale_node();
+    let world = World::over(Settings::default(), cluster.node(3));
+    let page = ("GET", "/v1/objects?class=Article&limit=50");
+    world.at_request(2, page, move || cluster.fill(NAME, 1, 4, 2));
+    let ended = world
+        .run("col backup Article -o b --batch-size 50 --retry-for 1ms")
+        .with(0);
+    assert!(ended.stderr.contains("replicas: unproven"), "{ended:#?}");
 }

@@ -137,13 +137,10 @@ impl Backup<'_> {
             let (census, _) = compare().await?;
             if let ControlFlow::Break(assurance) = check.end().await? {
                 self.ask_for_another_reading(census.lost)?;
-                record.set(assurance.map(|it| {
-                    if census.lost == 0 {
-                        it
-                    } else {
-                        Assurance::Unproven
-                    }
-                }))?;
+                // A rewritten object looks new, so an added one may be an old one that the replica lacked.
+                let may_lack =
+                    census.lost > 0 || census.added > 0 && !self.client.lists_each_node();
+                record.set(assurance.map(|it| if may_lack { Assurance::Unproven } else { it }))?;
                 return Ok(Compared {
                     census,
                     unlisted: 0,

@@ -63,7 +63,8 @@ impl BackupOperation<'_> {
         }
         self.undo_changes(earlier, &same).await?;
         let is_known = same.is_yes() || is_vouched_at_home(session, &earlier.state, client, &same);
-        if self.is_confirmed_step && !earlier.continues() && !is_known {
+        let starts_anew = !earlier.continues() || is_published(&earlier.state);
+        if self.is_confirmed_step && starts_anew && !is_known {
             return Err(earlier.needs_confirmation());
         }
         Ok(())
