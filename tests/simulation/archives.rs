@@ -98,8 +98,8 @@ pub fn leftovers(sites: &Sites) -> Vec<String> {
         Place::Folder => {
             let stays = |name: &str| {
                 let endings = [".deleted", ".drilled.json", ".readers", ".repeated"];
-                // A kill may leave the five bytes with which a run tries the folder.
-                let is_probe = name.starts_with(".probe-");
+                // A kill may leave the five bytes with which a run tries the folder, or the draft of a lease.
+                let is_probe = name.starts_with(".probe-") || name.ends_with(".lease.tmp");
                 is_probe || is_lasting(name) || endings.iter().any(|it| name.ends_with(it))
             };
             let mut hidden = sites.world(Site::Main).hidden("backups");

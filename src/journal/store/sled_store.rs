@@ -10,6 +10,7 @@ use std::fs::{self, File, Permissions, TryLockError};
 use std::os::unix::fs::PermissionsExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use crate::journal::store::record::damaged;
 use crate::journal::{KeptIds, Store};
 
 const CACHE_BYTES: u64 = 16 << 20;
+const FLUSH_PATIENCE: Duration = Duration::from_secs(1);
 const CLOSING_TRIES: u32 = 2_000;
 const CLOSING_PAUSE: Duration = Duration::from_millis(1);
 
@@ -124,7 +126,7 @@ impl Medium for SledMedium {
     }
 
     fn flush(&mut self) -> Result<()> {
-        self.guarded(|db| db.flush()).map(drop)
+        repeated_while_silent(FLUSH_PATIENCE, || self.guarded(|db| db.flush()).map(drop))
     }
 
     fn sync_data(&mut self) -> Result<()> {
@@ -132,6 +134,27 @@ impl Medium for SledMedium {
             .sync_data()
             .doing(|| format!("cannot sync the journal in `{}`", self.dir.display()))
     }
+}
+
+/// Returns the first result of `flush`, which is started again at growing intervals while none has returned. If a write
+/// fails in the background, sled does not always wake a flush that waits for it. A later flush sees the error and does.
+fn repeated_while_silent(
+    mut patience: Duration,
+    flush: impl Fn() -> Result<()> + Sync,
+) -> Result<()> {
+    let (sender, results) = channel();
+    let flush = || drop(sender.send(flush()));
+    thread::scope(|scope| {
+        loop {
+            let thread = thread::Builder::new().name("journal-flush".into());
+            let started = thread.spawn_scoped(scope, flush);
+            started.doing(|| "cannot start a thread to write the journal".into())?;
+            if let Ok(result) = results.recv_timeout(patience) {
+                return result;
+            }
+            patience = patience.saturating_mul(2);
+        }
+    })
 }
 
 impl Drop for SledMedium {
@@ -205,6 +228,7 @@ fn from_panic(panic: Box<dyn std::any::Any + Send>) -> Error {
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::MetadataExt;
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
     use crate::job::Step;
@@ -222,6 +246,19 @@ mod tests {
         medium.file = File::open("/dev/null").unwrap();
         let (mut ledger, ..) = Ledger::open(medium, &JobId::random()).unwrap();
         assert!(ledger.append(&[Step::Planned.into()]).is_err());
+    }
+
+    #[test]
+    fn a_flush_that_only_a_second_one_wakes_returns_its_error() {
+        let (both, calls) = (std::sync::Barrier::new(2), AtomicUsize::new(0));
+        let flush = || {
+            if calls.fetch_add(1, Ordering::SeqCst) < 2 {
+                both.wait();
+            }
+            Err(Error::new(Kind::Exhausted, "the disk is full"))
+        };
+        let error = repeated_while_silent(Duration::from_millis(1), flush).unwrap_err();
+        assert_eq!(error.kind(), Kind::Exhausted);
     }
 
     #[test]
