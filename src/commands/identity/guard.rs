@@ -198,27 +198,28 @@ impl Guard {
         known.marks.need_witnesses() && known.gathered.len() < GATHERED
     }
 
-    /// Takes witnesses from a page that was read. With `is_new` (tenants that were just activated) they are valid at
-    /// once.
-    pub fn saw(&self, page: &Page, is_new: bool) -> Result<()> {
+    /// Takes witnesses from a page that was read.
+    pub fn saw(&self, page: &Page) -> Result<()> {
         if page.keys.is_empty() || !self.wants_witnesses() {
             return Ok(());
         }
-        let (objects, count) = (page.times()?, page.keys.len());
-        // The first, the middle and the last object.
-        let places = BTreeSet::from([0, count / 2, count - 1]);
-        let witnesses = places.into_iter().filter_map(|at| objects.get(at));
-        let witnesses = witnesses.map(|(key, times)| Witness {
-            key: key.clone(),
-            created: times.created,
-        });
-        self.gather(witnesses.collect(), is_new)
+        self.gather(witnesses_in(page)?)
     }
 
-    fn gather(&self, witnesses: Vec<Witness>, is_new: bool) -> Result<()> {
+    /// The same for tenants that were just activated. After a kill they may be the only active ones, so their witnesses
+    /// are valid at once, unless the earlier witnesses show that the page may be from another collection.
+    pub async fn saw_activated(&self, page: &Page) -> Result<()> {
+        if self.known().marks.know_anything() {
+            self.check().await?;
+        }
+        let witnesses = witnesses_in(page)?;
+        self.change(|marks| marks.add(witnesses))
+    }
+
+    fn gather(&self, witnesses: Vec<Witness>) -> Result<()> {
         let mut known = self.known();
         let readable = witnesses.into_iter().filter(|witness| witness.created != 0);
-        if is_new || known.marks.witnesses.is_empty() {
+        if known.marks.witnesses.is_empty() {
             known.marks.add(readable);
             return known.marks.save(&self.folder);
         }
@@ -245,7 +246,7 @@ impl Guard {
         match self.wants_witnesses() {
             true => {
                 let ends = [keys.first(), keys.last()].into_iter().flatten();
-                self.gather(self.created(ends).await?, false)
+                self.gather(self.created(ends).await?)
             }
             false => Ok(()),
         }
@@ -261,6 +262,18 @@ impl Guard {
         }
         Ok(witnesses)
     }
+}
+
+/// The first, the middle and the last object of a page, if their times can be read.
+fn witnesses_in(page: &Page) -> Result<Vec<Witness>> {
+    let (objects, count) = (page.times()?, page.keys.len());
+    let places = BTreeSet::from([0, count / 2, count.saturating_sub(1)]);
+    let witnesses = places.into_iter().filter_map(|at| objects.get(at));
+    let witnesses = witnesses.map(|(key, times)| Witness {
+        key: key.clone(),
+        created: times.created,
+    });
+    Ok(witnesses.filter(|it| it.created != 0).collect())
 }
 
 impl Recognise for Guard {
@@ -402,7 +415,7 @@ mod tests {
             bytes: 0,
             is_last: true,
         };
-        it.guard.saw(&page, true).unwrap();
+        it.guard.saw(&page).unwrap();
         assert_eq!(it.guard.marks().witnesses.len(), 1);
     }
 }

@@ -155,9 +155,12 @@ impl<S: OfCollection> ActivatingSource<S> {
     }
 
     /// Passes a page to the guard for witnesses. After a failure the identity must be checked again.
-    fn tell(&self, fetched: &Result<Page>, is_woken: bool) -> Result<()> {
+    async fn tell(&self, fetched: &Result<Page>, is_woken: bool) -> Result<()> {
         match (&self.guard, fetched) {
-            (Some(guard), Ok(page)) => guard.saw(&self.source.as_stored(page), is_woken),
+            (Some(guard), Ok(page)) if is_woken => {
+                Box::pin(guard.saw_activated(&self.source.as_stored(page))).await
+            }
+            (Some(guard), Ok(page)) => guard.saw(&self.source.as_stored(page)),
             (Some(guard), Err(_)) => {
                 guard.distrust();
                 Ok(())
@@ -338,13 +341,14 @@ impl<S: OfCollection> Source for ActivatingSource<S> {
         self.recognise().await?;
         if !self.activates_any() {
             let fetched = self.source.fetch(lane, cursor, budget).await;
-            self.tell(&fetched, false)?;
+            self.tell(&fetched, false).await?;
             return fetched.inspect(|page| self.count_page(page));
         }
         let end = self.open(lane, cursor).await?;
         let part = up_to(lane, &end);
         let fetched = self.source.fetch(&part, cursor, budget).await;
-        self.tell(&fetched, self.is_first_sight(lane, &fetched).await)?;
+        let is_woken = self.is_first_sight(lane, &fetched).await;
+        self.tell(&fetched, is_woken).await?;
         let mut page = fetched?;
         self.count_page(&page);
         if !page.is_last {
