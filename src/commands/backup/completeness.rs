@@ -181,7 +181,11 @@ impl Backup<'_> {
     pub(super) fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
         // What was sent to a pipe cannot be taken back, and the tasks of a partitioned job have ended.
         let is_final = self.request.delivery.is_some() || SHARES.is_in(&self.state);
-        if lost == 0 || is_final || READ_AGAIN.is_in(&self.state) {
+        // What the nodes have listed is known only to one run, so an interrupted read may lack a proof for no other reason.
+        let has_lost_proof = self.request.block_writes.is_some()
+            && self.resumed > 0
+            && self.client.lists_each_node();
+        if lost == 0 || is_final || READ_AGAIN.is_in(&self.state) && !has_lost_proof {
             return Ok(());
         }
         self.folder
