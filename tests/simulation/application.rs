@@ -13,6 +13,7 @@ use crate::plan::Setup;
 
 const NAMES: [&str; 2] = ["Article", "Book"];
 const TENANTS: [&str; 4] = ["amber", "blue", "coral", "dune"];
+const SLOW_MILLIS: i64 = 600_000;
 
 pub struct Application {
     /// An address of the main site that has no faults.
@@ -130,10 +131,7 @@ impl Application {
 
     /// Inserts, updates or deletes one object. The server may refuse it.
     pub fn write(&mut self, subject: usize) {
-        let active = self.active_tenants(subject);
-        let keys = self.collections[subject].ledger.now.keys();
-        let keys: Vec<&Key> = keys.filter(|(tenant, _)| active.contains(tenant)).collect();
-        match (self.random.choice(keys).cloned(), self.random.u8(..4)) {
+        match (self.some_key(subject), self.random.u8(..4)) {
             (Some(key), 0) if key.1 != ANCHOR => self.delete(subject, key),
             (Some(key), 1 | 2) => self.put(subject, vec![key]),
             _ => {
@@ -141,6 +139,34 @@ impl Application {
                 self.put(subject, vec![key]);
             }
         }
+    }
+
+    /// Updates an object, which gets times from ten minutes ago. The server may refuse it.
+    pub fn write_slowly(&mut self, subject: usize) {
+        let Some(key) = self.some_key(subject) else {
+            return;
+        };
+        let store = self.server.store().clone();
+        let name = store.aliases().remove(&self.collections[subject].alias);
+        let name = name.unwrap_or_default();
+        let before = store.object(&name, &key.0, key.1);
+        self.put(subject, vec![key.clone()]);
+        if let (Some(before), Some(after)) = (before, store.object(&name, &key.0, key.1))
+            && after.updated - SLOW_MILLIS > before.updated
+        {
+            let mut object = (*after).clone();
+            object.created -= SLOW_MILLIS;
+            object.updated -= SLOW_MILLIS;
+            store.put(&name, &key.0, key.1, Some(object));
+        }
+    }
+
+    /// Some object of an active tenant.
+    fn some_key(&mut self, subject: usize) -> Option<Key> {
+        let active = self.active_tenants(subject);
+        let keys = self.collections[subject].ledger.now.keys();
+        let keys: Vec<&Key> = keys.filter(|(tenant, _)| active.contains(tenant)).collect();
+        self.random.choice(keys).cloned()
     }
 
     /// Adds, deletes, activates or deactivates a tenant. The first one always stays active.

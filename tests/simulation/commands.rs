@@ -104,6 +104,11 @@ impl Command {
         }
     }
 
+    /// True if the operator names the profile of the main site.
+    pub fn has_profile(self) -> bool {
+        self.blocks_writes() || matches!(self, Command::Clear(_))
+    }
+
     /// True if it cannot activate tenants itself.
     pub fn needs_active_tenants(self) -> bool {
         self.blocks_writes() && self != Command::Move
@@ -148,6 +153,9 @@ impl Command {
 
 /// The file that the hook of a successful job creates.
 pub const SUCCESS_MARK: &str = "succeeded";
+
+/// The objects per second of a step with a rate limit.
+pub const RATE: u32 = 30;
 
 /// A step with the names that it has in this history.
 pub struct Task<'a> {
@@ -207,6 +215,10 @@ impl<'a> Task<'a> {
         line.0
     }
 
+    pub fn metrics_file(&self) -> String {
+        format!("day{}.prom", self.day)
+    }
+
     /// What the operator types when this number of shares is done.
     pub fn next_line(&self, sites: &Sites, shares_done: u32) -> String {
         let (shares, id) = (self.step.shares, format!("--run-id day{}", self.day));
@@ -231,6 +243,9 @@ impl<'a> Task<'a> {
                 true,
                 &format!("--on-success '/bin/mkdir -p {SUCCESS_MARK}'"),
             );
+            line.add(true, &format!("--metrics-file {}", self.metrics_file()));
+            line.add(self.step.has_rate(), &format!("--rate {RATE}/s"));
+            line.add(command.has_profile(), "--profile main");
         }
         if matches!(command, Command::Prune { .. }) {
             return line.0;

@@ -42,6 +42,8 @@ pub enum Fault {
     /// Connections are cut, and blocks are lifted.
     Restart,
     ClockJump,
+    /// Updates land minutes after their update times, as behind a slow vectorizer.
+    SlowWrites,
     /// The source is deleted and created again.
     RecreationDuringRun,
 
@@ -71,6 +73,8 @@ pub enum Fault {
     Recreation,
     /// Somebody else puts a collection in the place of the target.
     ForeignTarget,
+    /// For one run, the profile allows only reads.
+    ReadOnlyProfile,
 }
 
 /// The faults that end a run at once, with their weights.
@@ -82,7 +86,7 @@ const CRASHES: [(Fault, u32); 5] = [
     (Fault::SecondSignal, 1),
 ];
 
-const DURING_A_RUN: [(Fault, u32); 24] = [
+const DURING_A_RUN: [(Fault, u32); 25] = [
     (Fault::FullDisk, 4),
     (Fault::SecondRun, 3),
     (Fault::SecondMachine, 3),
@@ -99,6 +103,7 @@ const DURING_A_RUN: [(Fault, u32); 24] = [
     (Fault::RevokedKey, 2),
     (Fault::Restart, 3),
     (Fault::ClockJump, 1),
+    (Fault::SlowWrites, 4),
     (Fault::RecreationDuringRun, 2),
     (Fault::NodeDown, 8),
     (Fault::UnevenBlock, 12),
@@ -109,7 +114,7 @@ const DURING_A_RUN: [(Fault, u32); 24] = [
     (Fault::BucketFull, 3),
 ];
 
-const BETWEEN_RUNS: [(Fault, u32); 7] = [
+const BETWEEN_RUNS: [(Fault, u32); 8] = [
     (Fault::LostMachine, 12),
     (Fault::StaleNode, 3),
     (Fault::LostStateFolder, 2),
@@ -117,6 +122,7 @@ const BETWEEN_RUNS: [(Fault, u32); 7] = [
     (Fault::RestartBetweenRuns, 1),
     (Fault::Recreation, 2),
     (Fault::ForeignTarget, 2),
+    (Fault::ReadOnlyProfile, 1),
 ];
 
 pub fn all() -> impl Iterator<Item = Fault> {
@@ -157,7 +163,9 @@ impl Fault {
             Fault::NodeDown => has_replicas,
             Fault::UnevenBlock => has_replicas && command.blocks_writes(),
             Fault::StaleNode => has_replicas && command.allows_writers(),
+            Fault::SlowWrites => command.allows_writers() && command.reads_server(),
             Fault::RestartBetweenRuns => command.blocks_writes(),
+            Fault::ReadOnlyProfile => command.has_profile(),
             Fault::LongPause => command.is_job(),
             _ => true,
         }

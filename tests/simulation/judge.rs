@@ -43,6 +43,8 @@ fn require(holds: bool, what: &str, details: impl std::fmt::Debug) -> Verdict {
 pub struct Outcome {
     /// True if the command has ended with exit code 0.
     pub is_success: bool,
+    /// False if the last run had nothing left to do.
+    pub has_finished_a_job: bool,
     pub runs: u64,
     pub crashes: u64,
     pub struck: BTreeSet<Fault>,
@@ -333,6 +335,10 @@ impl Judge<'_> {
             && !command.has_checkpoint(&self.sites.setup);
         let has_run = self.sites.path(SUCCESS_MARK).exists();
         require(has_run || !is_due, "the hook has not run", "")?;
+        let metrics = std::fs::read_to_string(self.sites.path(&self.task.metrics_file()));
+        let is_shown = metrics.is_ok_and(|it| it.contains("last_success_timestamp_seconds{"));
+        let is_missing = is_due && self.outcome.has_finished_a_job && !is_shown;
+        require(!is_missing, "the metrics lack the success", "")?;
         let has_expired = matches!(command, Command::Backup(_))
             && self.outcome.printed.contains("too old to be resumed");
         require(!has_expired, "--resume-within is dropped", "")

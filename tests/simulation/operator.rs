@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use elysiactl::sandbox::{Activity, Dumped};
 use fastrand::Rng;
@@ -11,7 +11,7 @@ use serde_json::Value;
 use support::program::Ended;
 
 use crate::campaign::Figures;
-use crate::commands::{Command, SUCCESS_MARK, Task, standby};
+use crate::commands::{Command, RATE, SUCCESS_MARK, Task, standby};
 use crate::faults::{Fault, Strike};
 use crate::judge::{self, Finding, Outcome, Verdict};
 use crate::model::Ledger;
@@ -83,6 +83,7 @@ impl Operator<'_> {
                 Some(0) if line.starts_with("jobs cancel") => return Ok(true),
                 Some(0) => {
                     self.outcome.is_success = true;
+                    self.outcome.has_finished_a_job = ended.stderr.contains("done: ");
                     return Ok(false);
                 }
                 Some(5) if is_calm => {}
@@ -174,6 +175,8 @@ impl Operator<'_> {
                 sites.pass_time(Duration::from_hours(25));
             }
             Fault::RestartBetweenRuns => lift_blocks(sites),
+            // `run` changes the profile.
+            Fault::ReadOnlyProfile => {}
             Fault::Recreation => sites.application().recreate(subject),
             Fault::ForeignTarget => {
                 let site = task.step.command.target_site().unwrap();
@@ -315,7 +318,14 @@ impl Operator<'_> {
             repairs: is_calm,
             seed: self.random.u64(..),
         };
+        let is_read_only = strikes.iter().any(|it| it.fault == Fault::ReadOnlyProfile);
+        sites.set_access(if is_read_only { "read" } else { "write" });
+        let target = &self.task.target;
+        let written = || sites.store(step.command.site()).count(target);
+        let (began, written_before) = (Instant::now(), written());
         let report = run.carry_out(sites);
+        // A slow machine only raises this bound.
+        let allowed = (began.elapsed() * RATE).as_secs() + u64::from(step.batch_size);
         for (fault, moment) in &report.struck {
             self.note(*fault, moment);
         }
@@ -341,6 +351,12 @@ impl Operator<'_> {
                 };
                 return Err(Finding::new(what, format!("signal {:?}", ended.signal)));
             }
+        }
+        if step.has_rate() && written().saturating_sub(written_before) as u64 > allowed {
+            return Err(Finding::new("--rate is dropped", ""));
+        }
+        if is_read_only && report.has_effects && !line.starts_with("jobs cancel") {
+            return Err(Finding::new("a read-only profile changes the server", ""));
         }
         Ok(report.ended)
     }

@@ -225,6 +225,11 @@ fn command(random: &mut Rng, setup: &Setup) -> Command {
 }
 
 impl Step {
+    /// True if it has `--rate`. Only a few have, because they take longer.
+    pub fn has_rate(&self) -> bool {
+        matches!(self.command, Command::Restore { .. }) && self.shares == 0 && self.workers == 1
+    }
+
     fn random(random: &mut Rng, command: Command, setup: &Setup) -> Self {
         let count = weighted(random, &[(1, 1), (2, 1), (4, 2), (6, 2), (8, 2)]);
         let attempts = (0..count).map(|number| Attempt::random(random, command, setup, number));

@@ -40,16 +40,27 @@ fn fail_once_published(world: &World, tenant: &'static str) {
 
 /// Three nodes, each with the ten objects of the collection.
 fn cluster() -> Store {
+    cluster_with("TimeBasedResolution")
+}
+
+fn cluster_with(deletion_strategy: &str) -> Store {
     let cluster = Store::cluster(3);
     let mut definition = sample_definition(NAME);
-    definition["replicationConfig"] =
-        json!({"factor": 3, "deletionStrategy": "TimeBasedResolution"});
+    definition["replicationConfig"] = json!({"factor": 3, "deletionStrategy": deletion_strategy});
     cluster.create(&definition).unwrap();
     cluster.fill(NAME, 10, 4, 1);
     cluster
 }
 
-/// The same with an eleventh object, which node 3 lacks.
+/// An address for each node, and the flags that name them.
+fn nodes_of(cluster: &Store) -> ([World; 3], String) {
+    let nodes = [1, 2, 3].map(|it| World::over(Settings::default(), cluster.node(it)));
+    let flag = |node: &World| format!("--node-url {}", node.sandbox.url());
+    let flags = nodes.each_ref().map(flag).join(" ");
+    (nodes, flags)
+}
+
+/// A cluster with an eleventh object, which node 3 lacks.
 fn cluster_with_a_stale_node() -> Store {
     let cluster = cluster();
     cluster.set_down(3, true);
@@ -223,19 +234,11 @@ fn an_insertion_and_a_deletion_do_not_hide_an_object_that_a_replica_lacks() {
 
 #[test]
 fn one_lost_reply_of_a_node_does_not_make_a_comparison_incomplete() {
-    let cluster = cluster();
-    let nodes = [1, 2, 3].map(|it| World::over(Settings::default(), cluster.node(it)));
+    let (nodes, flags) = nodes_of(&cluster());
     let archive = nodes[0].run("col backup Article -o b").with(0).path();
     let lost = Rule::new("GET", "/v1/objects?", When::Nth(1..=1), Fault::ResetAfter);
     let rule = nodes[2].sandbox.faults().add(lost);
-    let flags = nodes
-        .each_ref()
-        .map(|it| format!("--node-url {}", it.sandbox.url()));
-    let words = format!(
-        "col verify {} --live Article {}",
-        archive.display(),
-        flags.join(" ")
-    );
+    let words = format!("col verify {} --live Article {flags}", archive.display());
     nodes[0].run(&words).with(0);
     assert_eq!(nodes[2].sandbox.faults().struck(rule), 1);
 }
@@ -265,4 +268,62 @@ fn a_missed_object_that_is_rewritten_before_the_second_listing_leaves_the_backup
         .run("col backup Article -o b --batch-size 50 --retry-for 1ms")
         .with(0);
     assert!(ended.stderr.contains("replicas: unproven"), "{ended:#?}");
+}
+
+#[test]
+fn an_activated_tenant_of_another_collection_does_not_identify_the_source() {
+    for command in ["backup Article -o b", "copy Article Copy"] {
+        let (world, other) = (World::new(Settings::default()), Store::new());
+        create_with_tenants(world.store(), 20, 1);
+        create_with_tenants(&other, 20, 2);
+        let store = world.store().clone();
+        world.at_request(1, ACTIVATION, move || {
+            for (of, is_new) in [(&store, false), (&other, true)] {
+                for it in of.dump(NAME) {
+                    let object = of.object(NAME, &it.tenant, it.id).filter(|_| is_new);
+                    store.put(NAME, &it.tenant, it.id, object.map(|it| (*it).clone()));
+                }
+            }
+        });
+        let ended = world.run(&format!("col {command} --activate-tenants --workers 1"));
+        assert!(ended.with(8).stderr.contains("cannot be identified"));
+        assert_eq!(world.archives("b"), [""; 0]);
+    }
+}
+
+#[test]
+fn a_blocked_backup_that_is_interrupted_after_it_has_started_over_is_proven() {
+    let cluster = cluster_with("NoAutomatedResolution");
+    // Two nodes keep one deleted object each, so the majority counts one too many.
+    for node in [1, 3] {
+        cluster.set_down(node, true);
+        cluster.put(NAME, "", sample_id(NAME, 1, node), None);
+        cluster.set_down(node, false);
+    }
+    let (_nodes, flags) = nodes_of(&cluster);
+    let world = World::over(Settings::default(), cluster.node(2));
+    let backup = format!(
+        "col backup Article -o b --block-writes --batch-size 3 --workers 1 --resume {flags}"
+    );
+    let page = ("GET", "/v1/objects?class=Article&limit=3");
+    world.run_killed(&backup, 2, page, Moment::Before);
+    let second = world.run_killed(&backup, 6, page, Moment::Before);
+    assert!(second.stderr.contains("read again"), "{second:#?}");
+    assert_eq!(second.code, None);
+    let archive = world.run(&backup).with(0).path();
+    let verdict = elysiactl::archive::verify(&world.path().join(archive));
+    assert_eq!(verdict.unwrap().object_count, 8);
+}
+
+#[test]
+fn a_property_that_is_added_during_a_block_is_named() {
+    let world = World::with(20);
+    let address = world.sandbox.addr();
+    let backup = "col backup Article -o b --block-writes --batch-size 7";
+    let running = world.start_held(backup, 1, ("GET", "/v1/objects?class=Article&limit=7"));
+    let property = json!({"name": "late", "dataType": ["text"]}).to_string();
+    support::send(address, "POST", "/v1/schema/Article/properties", &property);
+    world.sandbox.faults().clear();
+    let ended = running.wait().with(3);
+    assert!(ended.stderr.contains("without an index: property `late`"));
 }

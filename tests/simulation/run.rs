@@ -12,7 +12,7 @@ use support::object_store::StoreFault;
 use support::program::{Ended, start};
 use support::status;
 
-use crate::faults::{Fault, Strike};
+use crate::faults::{Counted, Fault, Strike};
 use crate::sites::{Request, Site, Sites};
 
 /// A run with more requests does not end by itself.
@@ -43,6 +43,8 @@ pub struct Report {
     /// Each fault that has struck, with its request.
     pub struck: Vec<(Fault, String)>,
     pub requests: u32,
+    /// True if some request was to change a server.
+    pub has_effects: bool,
 }
 
 impl Run<'_> {
@@ -65,6 +67,7 @@ impl Run<'_> {
                 strikes,
                 struck: Vec::new(),
                 requests: 0,
+                has_effects: false,
                 node_down: None,
                 bucket_fault: None,
                 second_command: Some(sites.command(self.site, self.second_line)),
@@ -86,7 +89,7 @@ impl Run<'_> {
         let mut disturber = state.lock().unwrap();
         disturber.pid = None;
         let (second, struck) = (disturber.second.take(), disturber.struck.clone());
-        let requests = disturber.requests;
+        let (requests, has_effects) = (disturber.requests, disturber.has_effects);
         drop(disturber);
         let second = second.map(|it| it.join().unwrap());
         let ended = running.wait();
@@ -101,6 +104,7 @@ impl Run<'_> {
             second,
             struck,
             requests,
+            has_effects,
         }
     }
 }
@@ -135,6 +139,7 @@ struct Disturber {
     strikes: Vec<Strike>,
     struck: Vec<(Fault, String)>,
     requests: u32,
+    has_effects: bool,
     /// The node, and the request at which it returns.
     node_down: Option<(usize, u32)>,
     /// The fault, and the number of requests that it still applies to.
@@ -150,6 +155,7 @@ impl Disturber {
             return None;
         }
         self.requests += 1;
+        self.has_effects |= request.server.is_some() && Counted::Effects.includes(request);
         if self.requests > MOST_REQUESTS {
             self.signal(Signal::KILL);
         }
@@ -244,6 +250,9 @@ impl Disturber {
                 add_rule(main.sandbox.faults(), 2, sandbox::Fault::ResetBefore);
             }
             Fault::ClockJump => sites.pass_time(Duration::from_hours(3)),
+            Fault::SlowWrites => {
+                (0..4).for_each(|_| sites.application().write_slowly(self.subject));
+            }
             Fault::RecreationDuringRun => sites.application().recreate(self.subject),
 
             Fault::NodeDown => {

@@ -72,6 +72,7 @@ impl Sites {
             listener: Arc::default(),
         };
         sites.forward_requests();
+        sites.set_access("write");
         if setup.is_encrypted {
             let public = sites.run(Site::Main, "key new backup.key").with(0).stdout;
             std::fs::write(sites.main.at("backup.pub"), public).unwrap();
@@ -108,6 +109,14 @@ impl Sites {
                 path,
             })
         });
+    }
+
+    /// Writes the profile of the main site.
+    pub fn set_access(&self, access: &str) {
+        let (folder, url) = (self.path("config/elysiactl"), self.main.sandbox.url());
+        let profile = format!("[profile.main]\nurl = \"{url}\"\naccess = \"{access}\"\n");
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(folder.join("config.toml"), profile).unwrap();
     }
 
     pub fn listen(&self, listener: Option<Listener>) {
