@@ -12,14 +12,14 @@ use crate::{Failure, Run, measure};
 /// Each format with its default compression, and its goal with a core of its own.
 const FORMATS: [(&str, f64); 3] = [
     ("jsonl/zstd", 0.91),
-    ("parquet/zstd", 0.80),
-    ("json/none", 0.64),
+    ("parquet/zstd", 0.90),
+    ("json/none", 0.75),
 ];
 
 const SHARED: &str = "shared cores";
 
-fn ceiling(cores: &str) -> String {
-    format!("{cores}: discard")
+fn ceiling(cores: &str, format: &str) -> String {
+    format!("{cores}: discard, beside {format}")
 }
 
 impl Run {
@@ -48,8 +48,8 @@ impl Run {
                     _ => &backup,
                 });
                 match turn {
-                    "discard" => table.add(&ceiling(cores), "", 0.0, measured),
-                    "journal" => table.add(&plain, &ceiling(cores), goal, measured),
+                    "discard" => table.add(&ceiling(cores, format), "", 0.0, measured),
+                    "journal" => table.add(&plain, &ceiling(cores, format), goal, measured),
                     _ => table.add(&format!("{plain} --verify"), &plain, 0.5, measured),
                 }
             }
@@ -79,7 +79,12 @@ impl Run {
             command.args([&self.server.url, &self.server.grpc, "BenchD1"]);
             command.arg(output);
             let row = format!("Python iterator, {name}");
-            table.add(&row, &ceiling(SHARED), 0.0, measure::reported(command));
+            table.add(
+                &row,
+                &ceiling(SHARED, FORMATS[0].0),
+                0.0,
+                measure::reported(command),
+            );
         }
     }
 }

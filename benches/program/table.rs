@@ -34,6 +34,22 @@ impl Table {
         let row = self.0.iter().find(|row| row.name == name)?;
         Some(row.median(Measured::rate))
     }
+
+    /// The median and the range of a row's share of its ceiling within each round. Unlike the ratio of two medians, it does
+    /// not compare a fast minute of the machine with a slow one.
+    fn paired_share(&self, row: &Row) -> Option<String> {
+        let is_its = |it: &&Row| it.name == row.against && it.rounds.len() == row.rounds.len();
+        let pairs = row.rounds.iter().zip(&self.0.iter().find(is_its)?.rounds);
+        let shares = pairs.map(|(own, ceiling)| own.rate() / ceiling.rate());
+        let (least, most) = range(shares.clone());
+        Some(format!("{:.2} ({least:.2} to {most:.2})", median(shares)))
+    }
+}
+
+fn range(values: impl Iterator<Item = f64>) -> (f64, f64) {
+    values.fold((f64::INFINITY, 0.0), |(least, most), value| {
+        (least.min(value), most.max(value))
+    })
 }
 
 impl Row {
@@ -46,19 +62,16 @@ impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "| | objects/s | range | seconds | of its ceiling | goal | client CPU s per 100 K | peak MB | MB on disk |"
+            "| | objects/s | range | seconds | of its ceiling | within a round | goal | client CPU s per 100 K | peak MB | MB on disk |"
         )?;
-        writeln!(f, "|---|---|---|---|---|---|---|---|---|")?;
+        writeln!(f, "|---|---|---|---|---|---|---|---|---|---|")?;
         for row in &self.0 {
             let share = self
                 .rate(&row.against)
                 .map(|ceiling| row.median(Measured::rate) / ceiling);
             let share = share.map_or("–".to_owned(), |share| format!("{share:.2}"));
-            let rates = || row.rounds.iter().map(Measured::rate);
-            let (slowest, fastest) = (
-                rates().fold(f64::INFINITY, f64::min),
-                rates().fold(0.0, f64::max),
-            );
+            let paired = self.paired_share(row).unwrap_or_else(|| "–".to_owned());
+            let (slowest, fastest) = range(row.rounds.iter().map(Measured::rate));
             let goal = if row.goal > 0.0 {
                 format!("{:.2}", row.goal)
             } else {
@@ -66,7 +79,7 @@ impl fmt::Display for Table {
             };
             writeln!(
                 f,
-                "| {} | {:.0} | {slowest:.0} to {fastest:.0} | {:.2} | {share} | {goal} | {:.2} | {:.0} | {:.1} |",
+                "| {} | {:.0} | {slowest:.0} to {fastest:.0} | {:.2} | {share} | {paired} | {goal} | {:.2} | {:.0} | {:.1} |",
                 row.name,
                 row.median(Measured::rate),
                 row.median(|measured| measured.seconds),
