@@ -52,6 +52,15 @@ fn cluster_with(deletion_strategy: &str) -> Store {
     cluster
 }
 
+/// Two nodes keep one deleted object each, so the majority counts one too many.
+fn miss_two_deletions(cluster: &Store, tenant: &str) {
+    for node in [1, 3] {
+        cluster.set_down(node, true);
+        cluster.put(NAME, tenant, sample_id(NAME, 1, node), None);
+        cluster.set_down(node, false);
+    }
+}
+
 /// An address for each node, and the flags that name them.
 fn nodes_of(cluster: &Store) -> ([World; 3], String) {
     let nodes = [1, 2, 3].map(|it| World::over(Settings::default(), cluster.node(it)));
@@ -294,12 +303,7 @@ fn an_activated_tenant_of_another_collection_does_not_identify_the_source() {
 #[test]
 fn a_blocked_backup_that_is_interrupted_after_it_has_started_over_is_proven() {
     let cluster = cluster_with("NoAutomatedResolution");
-    // Two nodes keep one deleted object each, so the majority counts one too many.
-    for node in [1, 3] {
-        cluster.set_down(node, true);
-        cluster.put(NAME, "", sample_id(NAME, 1, node), None);
-        cluster.set_down(node, false);
-    }
+    miss_two_deletions(&cluster, "");
     let (_nodes, flags) = nodes_of(&cluster);
     let world = World::over(Settings::default(), cluster.node(2));
     let backup = format!(
@@ -326,4 +330,22 @@ fn a_property_that_is_added_during_a_block_is_named() {
     world.sandbox.faults().clear();
     let ended = running.wait().with(3);
     assert!(ended.stderr.contains("without an index: property `late`"));
+}
+
+#[test]
+fn missed_deletions_in_an_activated_tenant_do_not_make_a_copy_incomplete() {
+    let cluster = Store::cluster(3);
+    let mut definition = sample_definition(NAME);
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    definition["replicationConfig"] =
+        json!({"factor": 3, "deletionStrategy": "NoAutomatedResolution"});
+    cluster.create(&definition).unwrap();
+    cluster.add_tenant(NAME, "b", Activity::Cold);
+    cluster.fill(NAME, 10, 4, 1);
+    miss_two_deletions(&cluster, "b");
+    let (nodes, flags) = nodes_of(&cluster);
+    nodes[0]
+        .run(&format!("col copy Article Copy --activate-tenants {flags}"))
+        .with(0);
+    assert_eq!(cluster.dump("Copy"), cluster.dump(NAME));
 }

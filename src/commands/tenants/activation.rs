@@ -257,13 +257,15 @@ impl<S: OfCollection> ActivatingSource<S> {
     async fn check_replicas(&self, window: &mut Window) -> Result<()> {
         if !window.is_checked {
             let tenants = window.tenants.iter().map(|name| Tenant::named(name));
-            let (client, name) = (self.client.clone(), self.name.clone());
-            let source =
-                CollectionSource::new(client, name, tenants.collect(), ReadPlan::KeysOverRest);
-            Box::pin(source.check_replica()).await?;
+            Box::pin(self.keys_of(tenants.collect()).check_replica()).await?;
             window.is_checked = true;
         }
         Ok(())
+    }
+
+    fn keys_of(&self, tenants: Vec<Tenant>) -> CollectionSource {
+        let (client, name) = (self.client.clone(), self.name.clone());
+        CollectionSource::new(client, name, tenants, ReadPlan::KeysOverRest)
     }
 
     async fn activate(&self, tenants: &[String]) -> Result<Obligation> {
@@ -284,9 +286,10 @@ impl<S: OfCollection> ActivatingSource<S> {
     async fn count(&self, member: Member, tenants: &[String]) -> Result<()> {
         let tenants: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
         let counts = self.client.counts_of(&self.name, &tenants).await?;
-        let counts = tenants.iter().zip(counts);
-        let uncounted = counts.filter(|(tenant, count)| *count != self.read_of(tenant));
-        let uncounted = uncounted.count() as u64;
+        let mut uncounted = 0;
+        for (tenant, count) in tenants.iter().zip(counts) {
+            uncounted += u64::from(!self.has_read_all(tenant, count).await?);
+        }
         if uncounted > 0 {
             let why = "an activated tenant has another count than the objects that it lists";
             self.client.note_lacking(&self.name, why.to_owned());
@@ -297,6 +300,17 @@ impl<S: OfCollection> ActivatingSource<S> {
             })?;
         }
         Ok(())
+    }
+
+    /// Replicas count the objects whose deletion they have missed, some for ever. So if the count differs, a listing of
+    /// each node decides, where there is one.
+    async fn has_read_all(&self, tenant: &Tenant, count: u64) -> Result<bool> {
+        let (client, name, read) = (&self.client, &self.name, self.read_of(tenant));
+        if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
+            return Ok(count == read);
+        }
+        let listed = Box::pin(self.keys_of(vec![tenant.clone()]).count_by_listing(tenant)).await?;
+        Ok(listed == Some(read) && !client.evidence(name).misses_a_node(read, count))
     }
 
     /// True for the first page of tenants that were just activated.

@@ -246,30 +246,10 @@ impl CollectionSource {
             return Ok(());
         }
         for tenant in &self.tenants {
-            let (mut after, mut listed) = (None, 0);
-            loop {
-                let read_ahead = &mut ReadAhead::default();
-                let page = match self
-                    .list_in_turn(tenant, after, 1_000, Purpose::Page(read_ahead))
-                    .await
-                {
-                    // The read itself finds the object that is the cause.
-                    Err(error) if is_unreadable(&error) => return Ok(()),
-                    page => page?,
-                };
-                check_order(
-                    &page,
-                    after
-                        .map(|id| Key {
-                            tenant: tenant.clone(),
-                            id,
-                        })
-                        .as_ref(),
-                )?;
-                listed += page.len() as u64;
-                let Some(last) = page.last_given() else { break };
-                after = Some(last.id);
-            }
+            let Some(listed) = self.count_by_listing(tenant).await? else {
+                // The read itself finds the object that is the cause.
+                return Ok(());
+            };
             let count = client.count(name, tenant).await?;
             if count != listed {
                 return Err(Error::transient(format!(
@@ -279,6 +259,26 @@ impl CollectionSource {
             }
         }
         Ok(())
+    }
+
+    /// The number of objects that a listing of a tenant has; `None` if one cannot be read.
+    pub(crate) async fn count_by_listing(&self, tenant: &Tenant) -> Result<Option<u64>> {
+        let (mut after, mut listed) = (None, 0);
+        loop {
+            let read_ahead = &mut ReadAhead::default();
+            let purpose = Purpose::Page(read_ahead);
+            let page = match self.list_in_turn(tenant, after, 1_000, purpose).await {
+                Err(error) if is_unreadable(&error) => return Ok(None),
+                page => page?,
+            };
+            let tenant = tenant.clone();
+            check_order(&page, after.map(|id| Key { tenant, id }).as_ref())?;
+            listed += page.len() as u64;
+            match page.last_given() {
+                Some(last) => after = Some(last.id),
+                None => return Ok(Some(listed)),
+            }
+        }
     }
 
     fn read_aheads(&self) -> MutexGuard<'_, HashMap<LaneId, ReadAhead>> {
