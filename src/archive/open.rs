@@ -166,6 +166,12 @@ impl Archive {
                 format!("there is no archive `{}`", at.path().display()),
             ));
         }
+        // As a folder of another program's tables it would pass for complete, whatever it lacks.
+        if is_folder_of_parts(key) && storage.is_folder(key)? && is_archive(&*storage) {
+            let message = format!("`{}` has only the parts of an archive", at.path().display());
+            let hint = format!("name its folder, `{}`", storage.path("").display());
+            return Err(Error::new(Kind::Incompatible, message).with_hint(hint));
+        }
         Archive::of(&at, formats::open(&at, told))
     }
 
@@ -412,14 +418,19 @@ pub(super) fn name_its_folder(path: &Path, policy: &Policy) -> Option<String> {
         .any(|it| path.ends_with(it));
     let folder = path.ancestors().nth(1 + usize::from(is_part(path)));
     let storage = storage::open(folder.filter(|_| is_described || is_part(path))?, policy).ok()?;
-    let has = |name| storage.exists(name).unwrap_or(false);
-    (has("manifest.json") && has("metadata.json")).then(|| {
+    is_archive(&*storage).then(|| {
         let folder = storage.path("");
         format!(
             "this file belongs to an archive; name its folder, `{}`",
             folder.display()
         )
     })
+}
+
+/// True if the root of the storage is a folder archive.
+fn is_archive(storage: &dyn Storage) -> bool {
+    let has = |name| storage.exists(name).unwrap_or(false);
+    has("manifest.json") && has("metadata.json")
 }
 
 /// An error about a file of a folder archive points to the folder.
@@ -434,7 +445,9 @@ fn with_its_folder(error: Error, path: &Path, policy: &Policy) -> Error {
 fn is_part(path: &Path) -> bool {
     let mut names = path.iter().rev().map(|it| it.to_string_lossy());
     names.next().is_some_and(|it| it.starts_with("part-"))
-        && names
-            .next()
-            .is_some_and(|it| it == "objects" || it == "objects.parquet")
+        && names.next().is_some_and(|it| is_folder_of_parts(&it))
+}
+
+fn is_folder_of_parts(name: &str) -> bool {
+    name == "objects" || name == "objects.parquet"
 }

@@ -313,6 +313,10 @@ fn one_file_of_a_folder_is_not_taken_for_its_archive() {
         "{ended:#?}"
     );
     let hint = format!("name its folder, `{archive}");
+    for verb in ["verify", "restore --name Copy"] {
+        let ended = world.run(&format!("col {verb} {archive}/objects")).with(14);
+        assert!(ended.stderr.contains(&hint), "{ended:#?}");
+    }
     for file in ["metadata.json", "manifest.json", "schema.json", &part] {
         let ended = world
             .run(&format!("col verify --reseal {archive}/{file}"))
