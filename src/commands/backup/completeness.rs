@@ -34,7 +34,8 @@ impl Backup<'_> {
         let counted = self.client.count_in(name, &active).await?;
         let uncounted = UNCOUNTED.of(&self.folder.state()?)?.unwrap_or(0);
         let is_still = uncounted == 0 && facts.created()?.counted == counted;
-        self.judge_reading(is_still.then_some(counted), self.objects_read(job)?)?;
+        self.judge_reading(is_still.then_some(counted), self.objects_read(job)?)
+            .await?;
         let at_start = self.definition_at_start()?;
         let now = self.request.subset.narrow(found.definition)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
@@ -87,7 +88,7 @@ impl Backup<'_> {
         let has_changed = counts[1] != counts[2] || !self.selection.selects_objects();
         let why = if is_open {
             "because the counts do not prove that the replica was complete"
-        } else if has_changed {
+        } else if has_changed && self.request.block_writes.is_none() {
             "because the collection changed while it was read"
         } else {
             "to check that every selected object is in the archive"
@@ -181,11 +182,7 @@ impl Backup<'_> {
     pub(super) fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
         // What was sent to a pipe cannot be taken back, and the tasks of a partitioned job have ended.
         let is_final = self.request.delivery.is_some() || SHARES.is_in(&self.state);
-        // What the nodes have listed is known only to one run, so an interrupted read may lack a proof for no other reason.
-        let has_lost_proof = self.request.block_writes.is_some()
-            && self.resumed > 0
-            && self.client.lists_each_node();
-        if lost == 0 || is_final || READ_AGAIN.is_in(&self.state) && !has_lost_proof {
+        if lost == 0 || is_final || READ_AGAIN.is_in(&self.state) {
             return Ok(());
         }
         self.folder

@@ -5,10 +5,10 @@ use crate::archive::Assurance;
 use crate::commands::assurance::{Record, list_until_settled};
 use crate::commands::backup::job::Backup;
 use crate::commands::obligations::blocked_writes::is_block;
+use crate::commands::reconcile;
 use crate::error::Result;
 use crate::job::Verdict;
 use crate::journal::Note;
-use crate::model::Tenant;
 use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
 
 /// In the job's state: true if every run so far has compared its pages with other replicas.
@@ -34,10 +34,28 @@ impl Backup<'_> {
         if !is_needed || is_blocked || !client.checks_replicas(name) {
             return Ok(());
         }
-        let active: Vec<Tenant> = self.seen.active().cloned().collect();
-        let plan = ReadPlan::choose(client, &self.definition_at_start()?, Wanted::Keys)?;
-        let source = CollectionSource::new(client.clone(), name.clone(), active.clone(), plan);
-        list_until_settled(self.session, client, name, active, &source).await
+        let active = self.seen.active().cloned().collect();
+        list_until_settled(self.session, client, name, active, &self.active_keys()?).await
+    }
+
+    /// The ids of all objects in the active tenants, selected or not.
+    fn active_keys(&self) -> Result<CollectionSource> {
+        let (client, name) = (self.client.clone(), self.request.collection.clone());
+        let plan = ReadPlan::choose(&client, &self.definition_at_start()?, Wanted::Keys)?;
+        let active = self.seen.active().cloned().collect();
+        Ok(CollectionSource::new(client, name, active, plan))
+    }
+
+    /// True if this run has listed as many ids as the job has `read`. A resumed run lists them again if its block leaves no
+    /// other way to a proof: the count may include deletions that replicas have missed.
+    async fn has_listed_all(&self, counted: Option<u64>, read: u64) -> Result<bool> {
+        if self.resumed == 0 || self.request.block_writes.is_none() || counted == Some(read) {
+            return Ok(self.resumed == 0);
+        }
+        self.client.clear_evidence(&self.request.collection);
+        let policy = self.session.context().policy.apart();
+        let (listed, _) = reconcile::count(&policy, &self.active_keys()?, 0).await?;
+        Ok(listed == read)
     }
 
     /// Call it before this run reads its first page. `is_first` if nothing that earlier runs have read counts.
@@ -60,7 +78,7 @@ impl Backup<'_> {
     /// Records what the pages and the counts prove. If nothing, the ids are listed again later; but a block ends before
     /// that, so a blocked backup starts over. `counted` and `read` are the numbers of objects in the active tenants, the
     /// first only if it is the same before and after the read.
-    pub(super) fn judge_reading(&self, counted: Option<u64>, read: u64) -> Result<()> {
+    pub(super) async fn judge_reading(&self, counted: Option<u64>, read: u64) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
         let record = self.assurance();
         if client.replication(name).is_none() || self.request.schema_only || record.get()?.is_some()
@@ -70,9 +88,10 @@ impl Backup<'_> {
         if CHECKED.of(&self.folder.state()?)? != Some(true) {
             return record.set(Some(Assurance::OneReplica));
         }
+        let has_listed_all = Box::pin(self.has_listed_all(counted, read)).await?;
         let evidence = client.evidence(name);
         let misses_a_node = counted.is_some_and(|count| evidence.misses_a_node(read, count));
-        let has_all_ids = !evidence.needs_count && self.resumed == 0 && !misses_a_node;
+        let has_all_ids = !evidence.needs_count && has_listed_all && !misses_a_node;
         let is_old = self.request.block_writes.is_some()
             || self.resumed == 0 && evidence.newest < self.started_on_server()?;
         let is_counted = counted == Some(read)
