@@ -135,7 +135,7 @@ impl Guard {
             Same::Unknown(Doubt::NoMarks(_)) => self.believe(true),
             Same::Unknown(Doubt::Inactive(_)) => self.believe(false),
             Same::Unknown(why) => Err(self.stopped(Kind::Mismatch, &why.to_string()).with_hint(
-                "if you know that it is the same collection, continue with --resume --moved",
+                "start over with --restart; only if you know that it was not deleted and created again, continue with --resume --moved",
             )),
             Same::No(why) => {
                 let kind = self.client.role().refused();
