@@ -155,7 +155,7 @@ impl Command {
 pub const SUCCESS_MARK: &str = "succeeded";
 
 /// The objects per second of a step with a rate limit.
-pub const RATE: u32 = 30;
+pub const RATE: u32 = 8;
 
 /// A step with the names that it has in this history.
 pub struct Task<'a> {

@@ -334,14 +334,18 @@ impl Judge<'_> {
             && command.is_job()
             && !command.has_checkpoint(&self.sites.setup);
         let has_run = self.sites.path(SUCCESS_MARK).exists();
-        require(has_run || !is_due, "the hook has not run", "")?;
         let metrics = std::fs::read_to_string(self.sites.path(&self.task.metrics_file()));
         let is_shown = metrics.is_ok_and(|it| it.contains("last_success_timestamp_seconds{"));
-        let is_missing = is_due && self.outcome.has_finished_a_job && !is_shown;
-        require(!is_missing, "the metrics lack the success", "")?;
+        let lacks_metrics = is_due && self.outcome.has_finished_a_job && !is_shown;
         let has_expired = matches!(command, Command::Backup(_))
             && self.outcome.printed.contains("too old to be resumed");
-        require(!has_expired, "--resume-within is dropped", "")
+        let dropped = [
+            (is_due && !has_run).then_some("--on-success"),
+            lacks_metrics.then_some("--metrics-file"),
+            has_expired.then_some("--resume-within"),
+        ];
+        let dropped: Vec<&str> = dropped.into_iter().flatten().collect();
+        require(dropped.is_empty(), &format!("dropped {dropped:?}"), "")
     }
 
     /// What exit code 0 promises of a command that creates or compares a collection.

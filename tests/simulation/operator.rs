@@ -25,8 +25,8 @@ const CALM_RUNS: usize = 3;
 /// Only `jobs resume` takes over a clear from a checkpoint.
 const NEEDS_ID: &str = "its process may still be alive";
 
-/// A clear asks for a new confirmation.
-const NEEDS_PLAN: &str = "cannot be identified as the confirmed one";
+/// A clear asks whether it has the confirmed collection, or the one whose tenants it has activated.
+const NEEDS_PLAN: &str = "cannot be identified as the ";
 
 /// Carries out one step.
 pub struct Operator<'a> {
@@ -106,8 +106,11 @@ impl Operator<'_> {
         self.outcome.has_restarted && last.stderr.contains("no longer exists at")
     }
 
-    /// True if the first plan may have counted a stale replica, or if no active tenant has an object.
+    /// True if the first plan of a clear may have counted a stale replica, or if no active tenant has an object.
     fn may_need_plan(&self) -> bool {
+        if !matches!(self.task.step.command, Command::Clear(_)) {
+            return false;
+        }
         let (tenants, store) = (&self.task.source.tenants, self.sites.store(Site::Main));
         let is_active = |it: &Dumped| tenants.get(&it.tenant) == Some(&Activity::Hot);
         self.outcome.may_miscount(&self.sites.setup) && !self.outcome.has(Fault::Recreation)
@@ -297,7 +300,9 @@ impl Operator<'_> {
         if !self.outcome.is_success {
             let _ = std::fs::remove_dir(sites.path(SUCCESS_MARK));
         }
-        if is_calm {
+        // A restore must reach every replica by itself.
+        let repairs = is_calm && step.command.reads_server();
+        if repairs {
             sites.store(Site::Main).repair_replicas();
         }
         let entries = sites.application().collections[step.subject]
@@ -315,7 +320,7 @@ impl Operator<'_> {
             subject: step.subject,
             strikes,
             has_writers: step.has_writers && !is_calm,
-            repairs: is_calm,
+            repairs,
             seed: self.random.u64(..),
         };
         let is_read_only = strikes.iter().any(|it| it.fault == Fault::ReadOnlyProfile);
