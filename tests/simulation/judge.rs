@@ -206,6 +206,19 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         {
             true
         }
+        // The last stage hands the complete target over. From then on a restart treats it as that of a finished job.
+        (7, Command::Restore { .. } | Command::Copy { .. } | Command::Move)
+            if outcome.has_restarted && !outcome.has_cancelled =>
+        {
+            let found = held(sites.store(command.target_site().unwrap()), &task.target)?;
+            match &task.archive {
+                Some(archive) => found == archive.contents,
+                None => collection
+                    .ledger
+                    .explains(&found, Promise::EveryObject)
+                    .is_ok(),
+            }
+        }
         (7 | 8, Command::Restore { .. } | Command::Copy { .. } | Command::Move) => {
             outcome.has_cancelled
         }
