@@ -108,7 +108,10 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         Fault::ForeignTarget,
     ]);
     let is_compared = match command {
-        Command::Backup(backup) => backup.verifies && !backup.blocks_writes,
+        // A slow write after the block looks like an older one that the backup has missed.
+        Command::Backup(backup) => {
+            backup.verifies && (!backup.blocks_writes || outcome.has(Fault::SlowWrites))
+        }
         _ => matches!(command, Command::Copy { .. } | Command::Clear(_)),
     };
     let may_be_done = outcome.has_repeated || outcome.has(Fault::SecondRun);
