@@ -389,7 +389,8 @@ impl Operator<'_> {
     /// Cancels what is unfinished. That must always work.
     fn cancel_the_rest(&mut self) -> Verdict {
         let state = self.task.job_flags(self.sites);
-        for _ in 0..4 {
+        // Each killed `--restart` of several collections may have left a run.
+        for _ in 0..self.outcome.runs + 3 {
             let Some(id) = self.unfinished().pop_first() else {
                 return Ok(());
             };
