@@ -3,7 +3,7 @@
 use crate::campaign;
 use crate::commands::{Backup, Clear, Command};
 use crate::faults::{Counted, Fault, Strike};
-use crate::plan::{Attempt, Place, Plan, Recovery, Setup, Step};
+use crate::plan::{Attempt, Cluster, Place, Plan, Recovery, Setup, Step};
 
 /// One node without tenants, and a folder.
 const PLAIN: Setup = Setup {
@@ -86,5 +86,26 @@ fn a_clear_can_be_cancelled_after_somebody_has_replaced_its_deleted_collection()
             Strike::at_start(Fault::Recreation),
         ];
         plan(&setup, command, strikes, Recovery::Printed)
+    }));
+}
+
+#[test]
+fn a_move_on_a_healthy_cluster_keeps_the_writes_that_the_first_blocked_node_lacks() {
+    let cluster = Cluster {
+        deletion_strategy: "TimeBasedResolution",
+        is_balanced: false,
+        names_nodes: false,
+    };
+    let setup = Setup {
+        cluster: Some(cluster),
+        ..PLAIN
+    };
+    let strike = Strike {
+        counted: Counted::Blocks,
+        ..Strike::at_start(Fault::UnevenBlock)
+    };
+    assert_no_finding((0..3).map(|seed| Plan {
+        seed,
+        ..plan(&setup, Command::Move, [strike; 2], Recovery::Printed)
     }));
 }
