@@ -24,6 +24,7 @@ mod program;
 mod reads;
 mod references;
 mod replicas;
+mod searches;
 mod table;
 mod wire;
 
@@ -77,13 +78,13 @@ struct Args {
     /// Objects in the sandbox of `catch-up` and `long-night`
     #[arg(long, default_value_t = 5_000_000)]
     many: u64,
-    /// The program that `replicas`, `catch-up`, `nights` and `long-night` run
+    /// The program that `searches`, `replicas`, `catch-up`, `nights` and `long-night` run
     #[arg(long, default_value = "target/release/elysiactl")]
     program: PathBuf,
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, references, replicas, catch-up, nights, long-night, partitions, partitioned-restores, shares, shards (comma-separated)
+    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, searches, references, replicas, catch-up, nights, long-night, partitions, partitioned-restores, shares, shards (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',
@@ -189,7 +190,8 @@ struct Run {
 
 const JSON_LINES: (Format, Codec) = (Format::Jsonl, Codec::Zstd);
 
-const COLLECTIONS: [&str; 12] = [
+const COLLECTIONS: [&str; 13] = [
+    searches::COLLECTION,
     "BenchReplicas",
     "BenchRefs",
     "BenchRefsCopy",
@@ -220,8 +222,12 @@ impl Run {
     async fn everything(&self, table: &mut Table) -> Result<(), Failure> {
         let wants = |what: &str| self.args.only.iter().any(|only| only == what);
         self.partitions(table).await?;
+        if wants("searches") {
+            self.restore_and_check(table).await?;
+        }
         // Those have their own collections.
-        let is_done = |only: &String| partitions::SUBJECTS.contains(&only.as_str());
+        let is_done =
+            |only: &String| only == "searches" || partitions::SUBJECTS.contains(&only.as_str());
         if self.args.only.iter().all(is_done) {
             return Ok(());
         }

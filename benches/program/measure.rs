@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +52,7 @@ impl Start {
         let measured = Measured {
             seconds: self.at.elapsed().as_secs_f64(),
             cpu_seconds: cpu_seconds() - self.cpu_seconds,
-            peak_mb: status("VmHWM:") / 1024.0,
+            peak_mb: peak_mb("self"),
             objects,
             disk_mb: folder.map_or(0, size) as f64 / 1e6,
         };
@@ -122,6 +122,27 @@ pub fn program(mut command: Command, metrics: &Path) -> Result<Measured, Failure
     })
 }
 
+/// Runs a command that works on so many objects, and need not write metrics. Its peak memory is read every 10 ms.
+pub fn watched(mut command: Command, objects: u64) -> Result<Measured, Failure> {
+    let (began, cpu_before) = (Instant::now(), seconds_at(OF_CHILDREN));
+    let (mut child, mut peak) = (command.spawn()?, 0.0_f64);
+    while child.try_wait()?.is_none() {
+        std::thread::sleep(Duration::from_millis(10));
+        peak = peak.max(peak_mb(&child.id().to_string()));
+    }
+    let status = child.wait()?;
+    if !status.success() {
+        return Err(format!("the program failed: {status}").into());
+    }
+    Ok(Measured {
+        seconds: began.elapsed().as_secs_f64(),
+        cpu_seconds: seconds_at(OF_CHILDREN) - cpu_before,
+        peak_mb: peak,
+        objects,
+        disk_mb: 0.0,
+    })
+}
+
 /// Where `/proc/self/stat` has the times of this process, and of its children that have ended.
 const OWN: usize = 11;
 const OF_CHILDREN: usize = 13;
@@ -143,12 +164,12 @@ fn seconds_at(position: usize) -> f64 {
     ticks.sum::<f64>() / TICKS_PER_SECOND
 }
 
-/// A line of `/proc/self/status`, in KiB; 0 where there is none.
-fn status(name: &str) -> f64 {
-    let text = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = text.lines().find_map(|line| line.strip_prefix(name));
-    line.and_then(|line| line.split_whitespace().next()?.parse().ok())
-        .unwrap_or(0.0)
+/// The peak memory of a running process, by its name in `/proc`; 0 where there is none.
+fn peak_mb(process: &str) -> f64 {
+    let text = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+    let line = text.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok())
+        .map_or(0.0, |kib| kib / 1024.0)
 }
 
 /// The middle of an odd number of values, the mean of the two in the middle of an even number.

@@ -56,6 +56,18 @@ impl Run {
         server: &Server,
         words: &str,
     ) -> Result<Measured, Failure> {
+        let command = self.command_in(folder, server, words)?;
+        let metrics = tempfile::tempdir_in(&self.folder)?;
+        measure::program(command, &metrics.path().join("metrics.prom"))
+    }
+
+    /// A quiet command of the program, with `folder` as its working directory.
+    pub fn command_in(
+        &self,
+        folder: &Path,
+        server: &Server,
+        words: &str,
+    ) -> Result<Command, Failure> {
         let mut command = Command::new(self.args.program.canonicalize()?);
         command
             .args(words.split_whitespace())
@@ -63,7 +75,6 @@ impl Run {
             .args(["--quiet", "--state-dir", "state"])
             .current_dir(folder)
             .stdout(Stdio::null());
-        let metrics = tempfile::tempdir_in(&self.folder)?;
-        measure::program(command, &metrics.path().join("metrics.prom"))
+        Ok(command)
     }
 }
