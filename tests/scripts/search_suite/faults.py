@@ -1,0 +1,93 @@
+"""The faults. Each one starts while the program waits for the reply to a write, which the proxy withholds.
+
+A fault returns whether it has hit the program.
+"""
+
+import contextlib
+import http.client
+import signal
+import time
+
+from cluster import call
+
+from .servers import MEMORY_LIMIT_MIB
+
+WRITE_TIMEOUT_SECONDS = 3
+
+
+def sigint(run):
+    run.process.send_signal(signal.SIGINT)
+    run.resumable_codes.add(4)
+    run.proxy.replies_pass.set()
+    return run.process.wait(run.options.patience) != 0
+
+
+def kill(run):
+    run.process.kill()
+    run.resumable_codes.add(-signal.SIGKILL)
+    return run.process.wait() == -signal.SIGKILL
+
+
+def cut(run):
+    run.proxy.cut()
+    return True
+
+
+def crash(run):
+    """SIGKILL of a node. In a cluster it is most often the coordinator."""
+    node = run.rng.choice((1, 1, *run.servers.nodes))
+    run.servers.processes[node].kill()
+    if node == 1:
+        run.proxy.cut()
+    run.proxy.replies_pass.set()
+    run.servers.restart(node, kill=True)
+    return True
+
+
+def timeout(run):
+    """The node stands still in the middle of the write, until the program has given up on it."""
+    node = run.servers.processes[1]
+    node.send_signal(signal.SIGSTOP)
+    time.sleep(WRITE_TIMEOUT_SECONDS + 0.5)
+    node.send_signal(signal.SIGCONT)
+    return True
+
+
+def read_only(run):
+    shards = {shard["name"] for shard in run.servers.shards(run.target)}
+
+    def set_status(status):
+        for shard in shards:
+            # This may fail for a tenant that the job has deactivated.
+            call(run.servers.port(1), "PUT", f"schema/{run.target}/shards/{shard}", {"status": status})
+
+    set_status("READONLY")
+    has_hit = run.proxy.await_reply_with(b"read-only", seconds=5)
+    time.sleep(1)
+    set_status("READY")
+    return has_hit
+
+
+def memory(run):
+    """Another client's large, unfinished upload keeps the node above its GOMEMLIMIT, until it has refused a write."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", run.servers.port(1), timeout=60)) as upload:
+        headers = {"Content-Type": "application/json", "Content-Length": MEMORY_LIMIT_MIB << 20}
+        upload.request("POST", "/v1/batch/objects", b"{", headers)
+        # The node doubles its buffer, so a little more than half is enough.
+        for _ in range(MEMORY_LIMIT_MIB // 2 + 16):
+            upload.send(b" " * (1 << 20))
+        time.sleep(run.rng.uniform(0, 0.4))  # The node looks at its memory twice a second.
+        return run.proxy.await_reply_with(b"not enough memory", seconds=5)
+
+
+FAULTS = {
+    "kill": kill,
+    "cut": cut,
+    "crash": crash,
+    "timeout": timeout,
+    "read-only": read_only,
+    "memory": memory,
+    "sigint": sigint,
+}
+# SIGKILL of a node right after the job has ended with 0.
+CRASH_AFTER = "crash-after"
