@@ -60,13 +60,13 @@ fn server() -> impl FnMut(&[u8]) -> bool {
         if served.is_multiple_of(50) {
             service = self::service();
             for whole in &REQUESTS[..6] {
-                service.respond(&request(whole.as_bytes()), None);
+                service.respond(&request(whole.as_bytes()), &Default::default());
             }
         }
         served += 1;
         let text = String::from_utf8_lossy(input);
         let _ = (Json::parse(&text), query::parse(&text));
-        service.respond(&request(input), None).status < 300
+        service.respond(&request(input), &Default::default()).status < 300
     }
 }
 
@@ -116,7 +116,7 @@ fn grpc_server() -> impl FnMut(&[u8]) -> bool {
         if served.is_multiple_of(200) {
             service = self::service();
             for whole in &REQUESTS[..6] {
-                service.respond(&request(whole.as_bytes()), None);
+                service.respond(&request(whole.as_bytes()), &Default::default());
             }
         }
         served += 1;
@@ -130,7 +130,9 @@ fn grpc_server() -> impl FnMut(&[u8]) -> bool {
         ];
         let taken = methods.map(|method| {
             let path = format!("/weaviate.v1.Weaviate/{method}");
-            service.call(&path, None, input, None).is_ok()
+            service
+                .call(&path, None, input, &Default::default())
+                .is_ok()
         });
         taken.contains(&true)
     }

@@ -2,7 +2,7 @@
 //!
 //! It must answer every recorded request like the real server, with the same status, structure and defaults;
 //! `tests/conformance.rs` replays the recordings. The data is in a [`Store`], which supports snapshots. [`Faults`]
-//! make selected connections, replies and objects fail. The sandbox writes nothing to disk and has no vector search.
+//! make selected connections, replies and objects fail. The sandbox writes nothing to disk. Its searches are exact.
 //! Several sandboxes over one [`Store::cluster`] are the nodes of a cluster with replicas.
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use super::service::{Answer, is_write};
 use super::status::scripted;
 use super::stream;
 use crate::sandbox::grpc::messages::calls::{BatchObjectsRequest, SearchRequest};
+use crate::sandbox::server::call::Exchange;
 use crate::sandbox::server::delivery;
 use crate::sandbox::server::delivery::Delivery;
 use crate::sandbox::server::fault_plan::Instead;
@@ -37,13 +38,14 @@ pub(in super::super) async fn handle(
     };
     let mut info = shared.arrived(parts.method.as_str(), path);
     let plan = shared.meet(&info).await;
+    let exchange = Exchange::new(plan.short_page);
     let answer = match plan.takes_effect {
         true => {
             let _held = match is_write(path) {
                 true => Some(shared.gate.read().await),
                 false => None,
             };
-            shared.answer(path, &parts.headers, &body, plan.short_page)
+            shared.answer(path, &parts.headers, &body, &exchange)
         }
         false => Err(Status::new(Code::Unavailable, "")),
     };
@@ -56,6 +58,9 @@ pub(in super::super) async fn handle(
     plan.linger().await;
     info.status = Some(status_of(&answer));
     shared.served(info);
+    if !plan.cancels() {
+        exchange.finish(&shared.service.store);
+    }
     match plan.instead {
         None => frame::deliver(answer, plan.delivery, &cutter),
         Some(instead) => deliver_instead(instead),
@@ -125,17 +130,11 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 }
 
 impl Shared {
-    fn answer(
-        &self,
-        path: &str,
-        headers: &HeaderMap,
-        body: &Bytes,
-        short_page: Option<usize>,
-    ) -> Answer {
+    fn answer(&self, path: &str, headers: &HeaderMap, body: &Bytes, exchange: &Exchange) -> Answer {
         let service = &self.service;
         let length = announced(body)?.unwrap_or(0);
         service.check_size("received", length)?;
         let message = body.get(HEAD..HEAD + length).unwrap_or_default();
-        service.call(path, bearer(headers), message, short_page)
+        service.call(path, bearer(headers), message, exchange)
     }
 }

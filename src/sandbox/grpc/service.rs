@@ -11,7 +11,7 @@ use crate::sandbox::grpc::messages::calls::{
     AggregateReply, BatchDeleteReply, BatchObjectsRequest, BatchReferencesRequest, BatchReply,
     HealthReply, SearchReply, TenantsGetReply,
 };
-use crate::sandbox::server::call::Call;
+use crate::sandbox::server::call::{Call, Exchange};
 use crate::sandbox::server::routes::Service;
 use crate::sandbox::server::settings::Mode;
 
@@ -36,7 +36,7 @@ impl Service {
         path: &str,
         authorization: Option<&str>,
         message: &[u8],
-        short_page: Option<usize>,
+        exchange: &Exchange,
     ) -> Answer {
         let method = path.strip_prefix(WEAVIATE);
         let known = |method: &&str| WRITES.contains(method) || READS.contains(method);
@@ -49,17 +49,17 @@ impl Service {
         }
         self.check_call_token(authorization)
             .map_err(|text| unknown(format!("extract auth: {text}")))?;
-        let reply = self.handle_call(method.unwrap_or_default(), message, short_page)?;
+        let reply = self.handle_call(method.unwrap_or_default(), message, exchange)?;
         self.check_size("trying to send", reply.len())?;
         Ok(reply)
     }
 
-    fn handle_call(&self, method: &str, message: &[u8], short_page: Option<usize>) -> Answer {
+    fn handle_call(&self, method: &str, message: &[u8], exchange: &Exchange) -> Answer {
         let store = self.store.for_request(READS.contains(&method));
         let store = store.ok_or_else(|| Status::new(Code::Unavailable, "the node is down"))?;
         let call = Call {
             store: &store,
-            ..self.plain_call(short_page)
+            ..self.plain_call(exchange)
         };
         let began = Instant::now();
         let took = || began.elapsed().as_secs_f32();
@@ -110,7 +110,7 @@ impl Service {
     }
 
     /// The call in the form that the handlers of both protocols use.
-    pub(super) fn plain_call(&self, short_page: Option<usize>) -> Call<'_> {
+    pub(super) fn plain_call<'a>(&'a self, exchange: &'a Exchange) -> Call<'a> {
         Call {
             store: &self.store,
             settings: &self.settings,
@@ -118,7 +118,7 @@ impl Service {
             query: &[],
             body: "",
             local: false,
-            short_page,
+            exchange,
         }
     }
 

@@ -24,6 +24,7 @@ use crate::sandbox::grpc::messages::stream::{
     Acks, BatchStreamReply, BatchStreamRequest, Batches, Named, Results, Said, StreamError,
     StreamMessage, Success,
 };
+use crate::sandbox::server::call::Exchange;
 use crate::sandbox::server::delivery::Delivery;
 use crate::sandbox::server::fault_plan::{FaultPlan, Instead};
 use crate::sandbox::server::listener::Shared;
@@ -194,7 +195,8 @@ impl StreamState {
 /// Executes one data message.
 async fn apply(shared: &Shared, batches: &Batches) -> Results {
     let _held = shared.gate.read().await;
-    let call = shared.service.plain_call(None);
+    let exchange = Exchange::default();
+    let call = shared.service.plain_call(&exchange);
     let objects = batches.objects();
     let references = batches.references();
     let mut results = Results::default();
@@ -209,6 +211,7 @@ async fn apply(shared: &Shared, batches: &Batches) -> Results {
         let named = named.map(Named::Beacon).collect();
         results.add(named, batch::references(&call, references));
     }
+    exchange.finish(&shared.service.store);
     results
 }
 

@@ -145,7 +145,9 @@ pub(in crate::sandbox) fn store(
     prepared: Prepared,
 ) -> Result<(), String> {
     match call.faults.object_fault(incoming.id) {
-        None => incoming.store(data, prepared, None),
+        None => incoming
+            .store(data, prepared, None)
+            .map(|stored| call.exchange.index_later(stored)),
         Some(ObjectFault::Refused | ObjectFault::Panics) => Err(ObjectFault::TEXT.to_owned()),
         Some(ObjectFault::Says(text)) => Err(text.to_owned()),
         Some(ObjectFault::Stored) => {

@@ -134,7 +134,10 @@ pub(in crate::sandbox) fn apply(
     let partition = class
         .awake(tenant)
         .map_err(|text| format!("cannot find objects: {text}"))?;
-    let mut chosen = filter.matches(&partition.lags.union(&partition.objects));
+    let mut chosen = filter.matches(
+        &partition.lags.union(&partition.objects),
+        call.store.node_number(),
+    );
     let matches = chosen.len();
     chosen.truncate(call.settings.query_maximum_results);
     // Read-only replicas refuse a dry run, too.

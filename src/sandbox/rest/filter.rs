@@ -105,7 +105,7 @@ impl Filter {
     }
 
     /// The matching ids in ascending order.
-    pub(in crate::sandbox) fn matches(&self, objects: &Objects) -> Vec<Uuid> {
+    pub(in crate::sandbox) fn matches(&self, objects: &Objects, node: usize) -> Vec<Uuid> {
         if let Filter::Id(operator, texts) = self
             && matches!(operator.as_str(), "Equal" | "ContainsAny")
         {
@@ -113,19 +113,20 @@ impl Filter {
         }
         objects
             .iter()
-            .filter(|(id, object)| self.fits(**id, object))
+            .filter(|(id, object)| !object.holes.in_filters && self.fits(**id, object, node))
             .map(|(id, _)| *id)
             .collect()
     }
 
-    fn fits(&self, id: Uuid, object: &Arc<Object>) -> bool {
+    fn fits(&self, id: Uuid, object: &Arc<Object>, node: usize) -> bool {
         match self {
-            Filter::And(all) => all.iter().all(|filter| filter.fits(id, object)),
-            Filter::Or(any) => any.iter().any(|filter| filter.fits(id, object)),
-            Filter::Not(none) => !none.iter().any(|filter| filter.fits(id, object)),
+            Filter::And(all) => all.iter().all(|filter| filter.fits(id, object, node)),
+            Filter::Or(any) => any.iter().any(|filter| filter.fits(id, object, node)),
+            Filter::Not(none) => !none.iter().any(|filter| filter.fits(id, object, node)),
             Filter::Id(operator, texts) => fits_text(operator, &indexed(id, object), texts),
             Filter::Property(operator, name, values) => {
-                fits_property(operator, object, name, values)
+                let is_hidden = operator == "WithinGeoRange" && object.holes.hide_from(node);
+                !is_hidden && fits_property(operator, object, name, values)
             }
         }
     }
@@ -145,7 +146,7 @@ fn direct(texts: &[String], objects: &Objects) -> Vec<Uuid> {
         let id = Uuid::try_parse(text).ok()?;
         objects
             .get(&id)
-            .filter(|object| indexed(id, object) == *text)
+            .filter(|object| !object.holes.in_filters && indexed(id, object) == *text)
             .map(|_| id)
     };
     let found: std::collections::BTreeSet<Uuid> = texts.iter().filter_map(known).collect();
@@ -210,6 +211,10 @@ fn fits_property(operator: &str, object: &Object, name: &str, values: &[Value]) 
     let order = compare(&value, first);
     match operator {
         _ if value.is_null() => operator == "NotEqual" || operator == "ContainsNone",
+        "WithinGeoRange" => {
+            metres(&value, &first["geoCoordinates"])
+                <= first["distance"]["max"].as_f64().unwrap_or_default()
+        }
         "Equal" => has(first),
         "NotEqual" => !has(first),
         "GreaterThan" => order.is_gt(),
@@ -226,6 +231,18 @@ fn fits_property(operator: &str, object: &Object, name: &str, values: &[Value]) 
         "ContainsNone" => !values.iter().any(has),
         _ => false,
     }
+}
+
+/// The distance between two places on the earth. The server keeps coordinates as f32.
+fn metres(one: &Value, two: &Value) -> f64 {
+    let angles = |name: &str| {
+        [one, two].map(|it| f64::from(it[name].as_f64().unwrap_or(f64::NAN) as f32).to_radians())
+    };
+    let haversine = |[from, to]: [f64; 2]| ((to - from) / 2.0).sin().powi(2);
+    let latitudes = angles("latitude");
+    let sum = haversine(latitudes)
+        + latitudes[0].cos() * latitudes[1].cos() * haversine(angles("longitude"));
+    2.0 * 6_371_000.0 * sum.clamp(0.0, 1.0).sqrt().asin()
 }
 
 /// Texts are equal if the text contains every word of the wanted one. All other values are compared by value.

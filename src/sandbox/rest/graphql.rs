@@ -138,7 +138,8 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         .map(|condition| Filter::read(condition, class))
         .transpose()
         .map_err(failed)?;
-    let ids: Option<Vec<Uuid>> = filter.map(|filter| filter.matches(&partition.objects));
+    let ids: Option<Vec<Uuid>> =
+        filter.map(|filter| filter.matches(&partition.objects, call.store.node_number()));
     if !is_count {
         return Ok(read(call, class, tenant, field, ids));
     }
@@ -197,8 +198,12 @@ fn read(
         .and_then(Value::as_str)
         .and_then(|text| Uuid::try_parse(text).ok());
     let objects = &partition.objects;
-    let ordered: Box<dyn Iterator<Item = _>> = match field.argument("nearVector") {
-        Some(near) => Box::new(near_vector(near).rank(class, objects).into_iter()),
+    let near = field.argument("nearVector").map(near_vector);
+    let ordered: Box<dyn Iterator<Item = _>> = match &near {
+        Some(near) => Box::new(
+            near.rank(class, objects, ids.as_deref(), call.store.node_number())
+                .into_iter(),
+        ),
         None => Box::new(objects.iter().map(|(id, object)| (*id, object))),
     };
     let chosen = ordered.filter(|(id, _)| {
@@ -215,6 +220,7 @@ fn read(
         let additional = |asked: &Field| {
             let value = match asked.name.as_str() {
                 "id" => json!(id.to_string()),
+                "distance" => json!(near.as_ref().and_then(|it| it.measure(class)(object))),
                 "isConsistent" => json!(is_consistent),
                 "lastUpdateTimeUnix" => json!(object.updated.to_string()),
                 _ => Value::Null,

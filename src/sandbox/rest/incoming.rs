@@ -12,9 +12,11 @@ use crate::sandbox::schema::property::small;
 use crate::sandbox::server::call::{Call, Shape, strict_id};
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::write;
+use crate::sandbox::store::indexes::Unindexed;
 use crate::sandbox::store::memory::{Data, capitalised};
 use crate::sandbox::store::object;
-use crate::sandbox::store::object::Object;
+use crate::sandbox::store::object::{Holes, NodeSet, Object};
+use crate::sandbox::value::centroid;
 use crate::sandbox::value::json::Json;
 use crate::sandbox::value::values;
 use crate::sandbox::value::vectors::Vectors;
@@ -170,13 +172,18 @@ impl<'v, 'a> Incoming<'v, 'a> {
     }
 
     /// Stores the object and replaces an existing one with the same id. `created` keeps the creation time of an older
-    /// object.
+    /// object. Returns what is left to index.
     pub(in crate::sandbox) fn store(
         &self,
         data: &mut Data,
-        prepared: Prepared,
+        mut prepared: Prepared,
         created: Option<i64>,
-    ) -> Result<(), String> {
+    ) -> Result<Option<Unindexed>, String> {
+        if let Some(class) = data.classes.get(&self.class)
+            && class.definition["vectorizer"] == centroid::MODULE
+        {
+            prepared.vectors.legacy = centroid::of(data, class, &self.tenant, &prepared.stored)?;
+        }
         let lagging = data.nodes_missing(&self.class);
         let class = data
             .classes
@@ -194,12 +201,10 @@ impl<'v, 'a> Incoming<'v, 'a> {
         partition
             .dimensions
             .retain(|name, _| !skipped.contains(name));
-        let known = partition
-            .objects
-            .get(&self.id)
-            .map(|old| old.indexed.clone());
+        let old = partition.objects.get(&self.id).cloned();
+        let known = old.as_ref().map(|old| old.indexed.clone());
         let canonical = self.id.to_string() == self.id_text;
-        let object = Object {
+        let mut object = Object {
             created: created.unwrap_or(self.time),
             updated: self.time,
             properties: prepared.stored.into(),
@@ -207,9 +212,32 @@ impl<'v, 'a> Incoming<'v, 'a> {
             vectors: prepared.vectors.named,
             indexed: known.unwrap_or_else(|| (!canonical).then(|| self.id_text.as_str().into())),
             unreadable: prepared.unreadable.map(Into::into),
+            holes: old.as_ref().map(|old| old.holes).unwrap_or_default(),
         };
-        partition.write(self.id, Some(Arc::new(object)), lagging.as_ref());
-        Ok(())
+        let is_changed = old.is_none_or(|old| {
+            old.vector != object.vector
+                || old.vectors != object.vectors
+                || class.coordinates(&old) != class.coordinates(&object)
+        });
+        let nodes = NodeSet::ALL.without(NodeSet::of(lagging.iter().flatten().copied()));
+        let version = fastrand::u64(..);
+        if is_changed {
+            object.holes = Holes {
+                vectors: object.holes.vectors.with(nodes),
+                version,
+                ..Holes::default()
+            };
+        }
+        class
+            .awake(&self.tenant)?
+            .write(self.id, Some(Arc::new(object)), lagging.as_ref());
+        Ok(is_changed.then(|| Unindexed {
+            class: self.class.clone(),
+            tenant: self.tenant.to_string(),
+            id: self.id,
+            version,
+            nodes,
+        }))
     }
 
     /// Appends the object as a write returns it, without the closing brace. `prepared` is `None` if it was refused.

@@ -160,6 +160,7 @@ fn one_class(call: &Call<'_>, name: &str, after: Option<Uuid>, page: &Page) -> A
         )
     })?;
     let limit = call
+        .exchange
         .short_page
         .map_or(page.limit, |most| most.min(page.limit));
     let chosen: Vec<(&Class, Uuid, &Arc<Object>)> =

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::sandbox::server::call::Call;
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::server::settings::Mode;
-use crate::sandbox::store::class::Class;
+use crate::sandbox::store::class::{Class, Shard};
 use crate::sandbox::store::memory::capitalised;
 
 /// The links under `/v1`.
@@ -76,6 +76,9 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
             ));
         }
     };
+    if let Some(class) = class {
+        call.store.drain_queues(class);
+    }
     let data = call.store.read();
     let classes: Vec<&Class> = match class {
         None => data.classes.values().collect(),
@@ -98,6 +101,9 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
         "batchStats": {"queueLength": 0, "ratePerSecond": 0}, "name": "node1", "operationalMode": mode,
         "shards": null, "status": "HEALTHY", "version": call.settings.version,
     });
+    if data.indexed_per_poll.is_some() {
+        node["batchStats"] = json!({"ratePerSecond": 0});
+    }
     if verbose {
         let shards: Vec<Value> = classes.into_iter().flat_map(shards).collect();
         // The counts of a real server are delayed and do not include new objects.
@@ -112,18 +118,15 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
 }
 
 fn shards(class: &Class) -> Vec<Value> {
-    let shown = |name: &String| {
+    let shown = |shard: &Shard| {
+        let queued = class.queue_length(&shard.name);
         json!({
-            "asyncReplicationStatus": [], "class": class.name, "compressed": false, "loaded": true, "name": name,
-            "numberOfReplicas": 1, "objectCount": 0, "replicationFactor": 1, "vectorIndexingStatus": "READY",
-            "vectorQueueLength": 0,
+            "asyncReplicationStatus": [], "class": class.name, "compressed": shard.is_trained, "loaded": true,
+            "name": shard.name, "numberOfReplicas": 1, "objectCount": 0, "replicationFactor": 1,
+            "vectorIndexingStatus": shard.status(queued), "vectorQueueLength": queued,
         })
     };
-    class
-        .shards
-        .iter()
-        .map(|shard| shown(&shard.name))
-        .collect()
+    class.shards.iter().map(shown).collect()
 }
 
 /// A node that is away is not listed, but the other nodes still count it as a member.

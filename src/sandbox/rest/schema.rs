@@ -131,6 +131,7 @@ pub(in crate::sandbox) fn update(call: &Call<'_>, name: &str) -> Answer {
     }
     if let Some(class) = data.classes.get_mut(&name) {
         class.define(stored);
+        class.train();
     }
     Ok(Reply::ok(&new))
 }
@@ -263,6 +264,7 @@ pub(in crate::sandbox) fn insert_property(
 }
 
 pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
+    call.store.drain_queues(name);
     let data = call.store.read();
     let Some(class) = data.class(name) else {
         let text = format!(
@@ -279,7 +281,8 @@ pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
             if call.settings.is_node_away {
                 return json!({"name": shard.name, "per_node_status": {}, "vectorQueueSize": 0});
             }
-            let status = if shard.read_only { "READONLY" } else { "READY" };
+            let queued = class.queue_length(&shard.name);
+            let status = shard.status(queued);
             match class
                 .partitions
                 .get(&shard.name)
@@ -290,7 +293,7 @@ pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
                 }
                 _ => {
                     let mut shown =
-                        json!({"name": shard.name, "status": status, "vectorQueueSize": 0});
+                        json!({"name": shard.name, "status": status, "vectorQueueSize": queued});
                     if call.settings.has(Capability::ReplicaStatus) {
                         let nodes = data.nodes.up().take(if class.is_replicated() {
                             usize::MAX

@@ -39,6 +39,7 @@ pub(in crate::sandbox) fn create(call: &Call<'_>) -> Answer {
     let echo = echo(&incoming, &prepared);
     incoming
         .store(&mut data, prepared, None)
+        .map(|stored| call.exchange.index_later(stored))
         .map_err(|text| put_error(&incoming.class, &text))?;
     Ok(Reply::text(200, echo))
 }
@@ -300,6 +301,7 @@ pub(in crate::sandbox) fn replace(call: &Call<'_>, class: Option<&str>, id: &str
     let echo = echo(&incoming, &prepared);
     incoming
         .store(&mut data, prepared, Some(created))
+        .map(|stored| call.exchange.index_later(stored))
         .map_err(|text| put_error(&incoming.class, &text))?;
     Ok(Reply::text(200, echo))
 }
@@ -330,6 +332,7 @@ pub(in crate::sandbox) fn patch(call: &Call<'_>, class: Option<&str>, id: &str) 
     }
     incoming
         .store(&mut data, prepared, Some(created))
+        .map(|stored| call.exchange.index_later(stored))
         .map_err(|text| put_error(&incoming.class, &text))?;
     Ok(Reply::empty(204))
 }

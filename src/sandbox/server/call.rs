@@ -5,8 +5,10 @@ use uuid::Uuid;
 use crate::sandbox::server::faults::Faults;
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::settings::Settings;
+use crate::sandbox::store::indexes::Unindexed;
 use crate::sandbox::store::memory::Store;
 use crate::sandbox::value::json::Json;
+use crate::sync::Mutex;
 use crate::weaviate::Capability;
 
 /// A request whose path, method, token and content type were accepted.
@@ -18,8 +20,33 @@ pub(in crate::sandbox) struct Call<'a> {
     pub(in crate::sandbox) body: &'a str,
     /// Set by the header `consistency: false`: read the local copy of the schema.
     pub(in crate::sandbox) local: bool,
+    pub(in crate::sandbox) exchange: &'a Exchange,
+}
+
+/// What a handler shares with the connection that waits for its reply.
+#[derive(Default)]
+pub(in crate::sandbox) struct Exchange {
     /// Set by a fault: the maximum number of objects in a page, whatever the request asks for.
     pub(in crate::sandbox) short_page: Option<usize>,
+    stored: Mutex<Vec<Unindexed>>,
+}
+
+impl Exchange {
+    pub fn new(short_page: Option<usize>) -> Exchange {
+        Exchange {
+            short_page,
+            ..Exchange::default()
+        }
+    }
+
+    pub fn index_later(&self, stored: Option<Unindexed>) {
+        self.stored.lock().extend(stored);
+    }
+
+    /// Indexes what the request has stored. A cancelled request does not get this far.
+    pub fn finish(self, store: &Store) {
+        store.index(std::mem::take(&mut *self.stored.lock()));
+    }
 }
 
 /// The expected type of a body, in the words of the server's decoder.

@@ -59,6 +59,11 @@ impl FaultPlan {
         }
     }
 
+    /// True if the request ends between storing and indexing.
+    pub(in crate::sandbox) fn cancels(&self) -> bool {
+        self.delivery == Delivery::Cut || self.instead.is_some()
+    }
+
     fn delivered(delivery: Delivery) -> FaultPlan {
         FaultPlan {
             delivery,

@@ -32,7 +32,7 @@ pub enum When {
 pub enum Fault {
     /// The connection is cut before the request takes effect.
     ResetBefore,
-    /// The request takes effect, and the connection is cut instead of a reply.
+    /// The request takes effect, and the connection is cut instead of a reply. Objects are stored and not indexed.
     ResetAfter,
     /// The reply announces its full length but ends after this number of bytes of its body, or of its message over
     /// gRPC.
@@ -131,7 +131,7 @@ impl Rule {
 pub enum ObjectFault {
     /// The object is not stored.
     Refused,
-    /// The object is stored nevertheless.
+    /// The object is stored nevertheless, and not indexed.
     Stored,
     /// A module panics: every object of the batch is reported with [`ObjectFault::PANIC`], and none is stored.
     Panics,

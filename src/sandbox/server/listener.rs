@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::sandbox::grpc;
+use crate::sandbox::server::call::Exchange;
 use crate::sandbox::server::delivery;
 use crate::sandbox::server::fault_plan::{FaultPlan, Instead};
 use crate::sandbox::server::faults::Faults;
@@ -266,8 +267,9 @@ async fn handle(
     let weight = weight::of_rest(&info.method, &path, &body);
     let request = read(&info.method, &parts.uri, &parts.headers, body);
     let plan = shared.meet(&info).await;
+    let exchange = Exchange::new(plan.short_page);
     let reply = match plan.takes_effect {
-        true => shared.effect(&request, plan.short_page).await,
+        true => shared.effect(&request, &exchange).await,
         false => Reply::empty(503),
     };
     let reply = match plan.instead.clone() {
@@ -282,6 +284,9 @@ async fn handle(
     plan.linger().await;
     info.status = Some(reply.status);
     shared.served(info);
+    if !plan.cancels() {
+        exchange.finish(&shared.service.store);
+    }
     let mut response = plan.delivery.deliver(reply, &cutter);
     let time = shared.service.store.read().now();
     response.headers_mut().extend(date(time));
@@ -369,12 +374,12 @@ impl Shared {
         self.ports.iter().for_each(|state| state.cut_all());
     }
 
-    async fn effect(&self, request: &Request, short_page: Option<usize>) -> Reply {
+    async fn effect(&self, request: &Request, exchange: &Exchange) -> Reply {
         if !is_write(&request.method, &request.path) {
-            return self.service.respond(request, short_page);
+            return self.service.respond(request, exchange);
         }
         let _held = self.gate.read().await;
-        self.service.respond(request, short_page)
+        self.service.respond(request, exchange)
     }
 }
 

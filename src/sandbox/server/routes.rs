@@ -6,7 +6,7 @@ use crate::sandbox::rest::references::Verb;
 use crate::sandbox::rest::{
     access, aliases, batch, batch_delete, graphql, listing, meta, schema, single, tenants,
 };
-use crate::sandbox::server::call::Call;
+use crate::sandbox::server::call::{Call, Exchange};
 use crate::sandbox::server::faults::Faults;
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::server::settings::{Mode, Settings};
@@ -36,13 +36,9 @@ pub(in crate::sandbox) struct Service {
 
 impl Service {
     /// Executes a request.
-    pub(in crate::sandbox) fn respond(
-        &self,
-        request: &Request,
-        short_page: Option<usize>,
-    ) -> Reply {
+    pub(in crate::sandbox) fn respond(&self, request: &Request, exchange: &Exchange) -> Reply {
         let mut reply = self
-            .dispatch(request, short_page)
+            .dispatch(request, exchange)
             .unwrap_or_else(|refusal| refusal);
         if request.method == "HEAD" {
             reply.body.clear();
@@ -50,7 +46,7 @@ impl Service {
         reply
     }
 
-    fn dispatch(&self, request: &Request, short_page: Option<usize>) -> Answer {
+    fn dispatch(&self, request: &Request, exchange: &Exchange) -> Answer {
         let store = self
             .store
             .for_request(!is_write(&request.method, &request.path));
@@ -83,7 +79,7 @@ impl Service {
             query: &query,
             body: &body,
             local: request.consistency.as_deref() == Some("false"),
-            short_page,
+            exchange,
         };
         self.handle(&call, method, &parts)
     }

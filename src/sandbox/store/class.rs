@@ -174,6 +174,19 @@ impl Partition {
 pub(in crate::sandbox) struct Shard {
     pub(in crate::sandbox) name: String,
     pub(in crate::sandbox) read_only: bool,
+    /// True if PQ or SQ is trained.
+    pub(in crate::sandbox) is_trained: bool,
+}
+
+impl Shard {
+    /// The word in the server's replies.
+    pub(in crate::sandbox) fn status(&self, queue_length: usize) -> &'static str {
+        match queue_length {
+            _ if self.read_only => "READONLY",
+            0 => "READY",
+            _ => "INDEXING",
+        }
+    }
 }
 
 /// A class with its data.
@@ -206,6 +219,7 @@ impl Class {
                 .map(|_| Shard {
                     name: shard_name(),
                     read_only: false,
+                    is_trained: false,
                 })
                 .collect();
             class
@@ -265,6 +279,13 @@ impl Class {
         skipped
     }
 
+    /// The value of each geo property of an object.
+    pub(in crate::sandbox) fn coordinates(&self, object: &Object) -> Vec<Value> {
+        let stored = || serde_json::from_str::<Value>(&object.properties).unwrap_or_default();
+        let geo = self.properties.iter().filter(|it| it.kind == Kind::Geo);
+        geo.map(|it| stored()[&it.name].clone()).collect()
+    }
+
     /// True if the shard of `id` refuses writes.
     pub(in crate::sandbox) fn is_read_only(&self, tenant: &str, id: Uuid) -> bool {
         let shard = if self.has_tenants() {
@@ -284,6 +305,7 @@ impl Class {
             self.shards.push(Shard {
                 name: name.to_owned(),
                 read_only: false,
+                is_trained: false,
             });
         }
     }

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::sandbox::store::class::Class;
 use crate::sandbox::store::memory::{Answering, Data, Store};
-use crate::sandbox::store::object::Object;
+use crate::sandbox::store::object::{Holes, Object};
 use crate::sandbox::store::replicas::{Repair, RepairRules};
 use crate::sync::RwLock;
 
@@ -79,7 +79,7 @@ impl Store {
         }
     }
 
-    /// Stores an object with exactly these times, or deletes it, on the nodes that get writes. `tenant` is `""` in a
+    /// Stores and indexes an object with exactly these times, or deletes it, on the nodes that get writes. `tenant` is `""` in a
     /// collection without tenants.
     pub fn put(&self, collection: &str, tenant: &str, id: Uuid, object: Option<Object>) {
         let mut data = self.write();
@@ -88,11 +88,15 @@ impl Store {
             .class_mut(collection)
             .and_then(|it| it.partitions.get_mut(tenant))
         {
+            let object = object.map(|it| Object {
+                holes: Holes::default(),
+                ..it
+            });
             partition.write(id, object.map(Arc::new), missing.as_ref());
         }
     }
 
-    fn shared(&self) -> &Arc<RwLock<Data>> {
+    pub(super) fn shared(&self) -> &Arc<RwLock<Data>> {
         self.origin.as_ref().unwrap_or(&self.data)
     }
 

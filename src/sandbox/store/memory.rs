@@ -25,6 +25,8 @@ pub(in crate::sandbox) struct Data {
     pub(in crate::sandbox) nodes: Nodes,
     /// `None` on a server without RBAC.
     pub(in crate::sandbox) rbac: Option<Rbac>,
+    /// Set if vectors are queued: see [`Store::queue_vectors`].
+    pub(in crate::sandbox) indexed_per_poll: Option<usize>,
     /// How far the server's clock is ahead of this machine's, in milliseconds.
     clock_ahead: i64,
 }

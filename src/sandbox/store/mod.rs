@@ -3,6 +3,7 @@
 pub(super) mod access;
 pub(super) mod class;
 pub(super) mod cluster;
+pub(super) mod indexes;
 pub(super) mod memory;
 pub(super) mod nearest;
 pub(super) mod object;

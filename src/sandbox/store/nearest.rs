@@ -1,4 +1,4 @@
-//! Vector searches. The sandbox has no index, so its answers are exact.
+//! Vector searches. The answers are exact among the objects that are indexed.
 
 use std::sync::Arc;
 
@@ -19,33 +19,62 @@ pub(in crate::sandbox) struct NearVector {
 }
 
 impl NearVector {
-    /// The objects that have this vector, the nearest first.
+    /// The objects that a node finds among the ids of a filter, the nearest first.
     pub(in crate::sandbox) fn rank<'o>(
         &self,
         class: &Class,
         objects: &'o Objects,
+        allowed: Option<&[Uuid]>,
+        node: usize,
     ) -> Vec<(Uuid, &'o Arc<Object>)> {
-        let settings = match self.target.as_str() {
-            "" => &class.definition["vectorIndexConfig"],
-            name => &class.definition["vectorConfig"][name]["vectorIndexConfig"],
+        let index = self.index(class);
+        let multi = &index["vectorIndexConfig"]["multivector"];
+        // With a filter, these indexes read the stored vectors.
+        let is_blind = allowed.is_some()
+            && (index["vectorIndexType"] == "hfresh"
+                || (multi["enabled"] == true && multi["muvera"]["enabled"] != true));
+        let candidates: Vec<_> = match allowed {
+            Some(ids) => ids
+                .iter()
+                .filter_map(|id| objects.get_key_value(id))
+                .collect(),
+            None => objects.iter().collect(),
         };
+        let indexed = candidates
+            .into_iter()
+            .filter(|(_, it)| is_blind || !it.holes.hide_from(node));
+        let measure = self.measure(class);
+        let mut measured: Vec<_> = indexed
+            .filter_map(|(id, it)| Some((measure(it)?, (*id, it))))
+            .collect();
+        measured.sort_by(|(one, _), (two, _)| one.total_cmp(two));
+        measured.into_iter().map(|(_, found)| found).collect()
+    }
+
+    fn index<'c>(&self, class: &'c Class) -> &'c serde_json::Value {
+        match self.target.as_str() {
+            "" => &class.definition,
+            name => &class.definition["vectorConfig"][name],
+        }
+    }
+
+    /// The function for the distance of an object that has this vector.
+    pub(in crate::sandbox) fn measure(&self, class: &Class) -> impl Fn(&Object) -> Option<f64> {
+        let settings = &self.index(class)["vectorIndexConfig"];
         let multi = &settings["multivector"];
         let metric = match settings["distance"].as_str().unwrap_or("cosine") {
             metric if multi["enabled"] != true => metric,
             "cosine" if multi["muvera"]["enabled"] != true => DOT_OF_UNIT_QUERY,
             _ => "dot",
         };
-        let measured = objects.iter().filter_map(|(id, object)| {
+        move |object: &Object| {
             let rows = self.rows_of(object)?;
             let best = |query: &Vec<f32>| {
                 let all = rows.iter().map(|row| distance(metric, query, row));
                 all.fold(f64::MAX, f64::min)
             };
-            Some((self.rows.iter().map(best).sum::<f64>(), (*id, object)))
-        });
-        let mut measured: Vec<_> = measured.collect();
-        measured.sort_by(|(one, _), (two, _)| one.total_cmp(two));
-        measured.into_iter().map(|(_, found)| found).collect()
+            Some(self.rows.iter().map(best).sum::<f64>())
+        }
     }
 
     fn rows_of<'o>(&self, object: &'o Object) -> Option<Vec<&'o [f32]>> {

@@ -32,6 +32,50 @@ pub struct Object {
     pub(in crate::sandbox) indexed: Option<Box<str>>,
     /// Why no page with this object can be read: the server mistakes a property for coordinates.
     pub(in crate::sandbox) unreadable: Option<Box<str>>,
+    pub(in crate::sandbox) holes: Holes,
+}
+
+/// The indexes that lack a stored object.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(in crate::sandbox) struct Holes {
+    /// The nodes whose vector and geo indexes lack it.
+    pub vectors: NodeSet,
+    /// True if the indexes of ids and properties lack it.
+    pub in_filters: bool,
+    pub is_queued: bool,
+    /// Changes with the vectors and coordinates, like the server's internal id.
+    pub version: u64,
+}
+
+impl Holes {
+    /// True if vector and geo searches on this node miss the object.
+    pub fn hide_from(self, node: usize) -> bool {
+        self.is_queued || self.vectors.0 & NodeSet::of([node]).0 != 0
+    }
+}
+
+/// Some nodes of a cluster of up to 64.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(in crate::sandbox) struct NodeSet(u64);
+
+impl NodeSet {
+    pub const ALL: NodeSet = NodeSet(u64::MAX);
+
+    pub fn of(nodes: impl IntoIterator<Item = usize>) -> NodeSet {
+        NodeSet(
+            nodes
+                .into_iter()
+                .fold(0, |bits, node| bits | (1 << (node % 64))),
+        )
+    }
+
+    pub fn with(self, others: NodeSet) -> NodeSet {
+        NodeSet(self.0 | others.0)
+    }
+
+    pub fn without(self, others: NodeSet) -> NodeSet {
+        NodeSet(self.0 & !others.0)
+    }
 }
 
 impl Object {

@@ -177,6 +177,7 @@ fn sample_object(
         vector: (dimensions > 0).then(|| unit_vector(random, dimensions)),
         vectors: Vec::new(),
         indexed: None,
+        holes: Default::default(),
         unreadable: None,
     }
 }

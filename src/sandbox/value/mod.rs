@@ -1,6 +1,7 @@
 //! Property values and vectors: which ones are accepted, and how they are stored and returned.
 
 pub(super) mod beacon;
+pub(super) mod centroid;
 pub(super) mod date;
 pub(super) mod json;
 pub(super) mod phone;

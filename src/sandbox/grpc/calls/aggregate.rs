@@ -26,7 +26,9 @@ pub(in crate::sandbox::grpc) fn aggregate(
     let count = match filter {
         _ if !request.objects_count => 0,
         None => call.count(&class.name, &request.tenant, partition.objects.len()),
-        Some(filter) => filter.matches(&partition.objects).len(),
+        Some(filter) => filter
+            .matches(&partition.objects, call.store.node_number())
+            .len(),
     };
     Ok(AggregateReply {
         took: 0.0,

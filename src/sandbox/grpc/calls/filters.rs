@@ -1,6 +1,6 @@
 //! Converts the filters of gRPC requests to those of the sandbox.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::sandbox::grpc::messages::calls::{FilterValue, Filters};
 use crate::sandbox::rest::filter::Filter;
@@ -83,6 +83,10 @@ fn values(value: Option<&FilterValue>) -> Result<Vec<Value>, String> {
         Some(FilterValue::Int(number)) => vec![(*number).into()],
         Some(FilterValue::Boolean(flag)) => vec![(*flag).into()],
         Some(FilterValue::Number(number)) => vec![(*number).into()],
+        Some(FilterValue::Geo(range)) => vec![json!({
+            "geoCoordinates": {"latitude": range.latitude, "longitude": range.longitude},
+            "distance": {"max": range.distance},
+        })],
         Some(FilterValue::Texts(list)) => each(&list.values),
         Some(FilterValue::Ints(list)) => each(&list.values),
         Some(FilterValue::Booleans(list)) => each(&list.values),

@@ -46,6 +46,7 @@ pub(in crate::sandbox::grpc) fn search(
         data: &data,
         class,
         picks: &picks,
+        near: request.near_vector.as_ref().map(near_vector),
         metadata: request.metadata.clone().unwrap_or_default(),
         tenant: &request.tenant,
         level: match request.consistency_level {
@@ -120,6 +121,7 @@ struct Page<'a> {
     data: &'a Data,
     class: &'a Class,
     picks: &'a Picks,
+    near: Option<NearVector>,
     metadata: MetadataRequest,
     tenant: &'a str,
     level: &'a str,
@@ -146,7 +148,11 @@ impl<'a> Page<'a> {
             .class
             .partition(self.tenant)
             .map_err(|text| format!("{place}: object search at index {index}: {text}"))?;
-        let limit = self.call.short_page.map_or(limit, |most| most.min(limit));
+        let limit = self
+            .call
+            .exchange
+            .short_page
+            .map_or(limit, |most| most.min(limit));
         let mut found = self.order(request, &partition.objects, offset, limit)?;
         if let Some(expiry) = ttl::Expiry::of(self.class, self.data.now()) {
             found.retain(|(_, object)| !expiry.is_over(object));
@@ -161,8 +167,14 @@ impl<'a> Page<'a> {
         offset: usize,
         limit: usize,
     ) -> Result<Vec<Found<'a>>, String> {
-        if let Some(near) = &request.near_vector {
-            let ranked = near_vector(near).rank(self.class, objects);
+        let node = self.call.store.node_number();
+        let filter = request
+            .filters
+            .as_ref()
+            .map(|it| filters::read(it, self.class));
+        let allowed = filter.transpose()?.map(|it| it.matches(objects, node));
+        if let Some(near) = &self.near {
+            let ranked = near.rank(self.class, objects, allowed.as_deref(), node);
             return Ok(ranked.into_iter().skip(offset).take(limit).collect());
         }
         let from = cursor(request)?.map_or(Bound::Unbounded, Bound::Excluded);
@@ -174,10 +186,9 @@ impl<'a> Page<'a> {
                 .map(|(id, object)| (*id, object))
                 .collect());
         }
-        let mut found: Vec<Found<'a>> = match &request.filters {
+        let mut found: Vec<Found<'a>> = match allowed {
             None => objects.iter().map(|(id, object)| (*id, object)).collect(),
-            Some(filter) => {
-                let ids = filters::read(filter, self.class)?.matches(objects);
+            Some(ids) => {
                 let stored = ids.into_iter().filter_map(|id| objects.get_key_value(&id));
                 stored.map(|(id, object)| (*id, object)).collect()
             }
@@ -203,10 +214,14 @@ impl<'a> Page<'a> {
                 .store
                 .is_consistent(&self.class.name, self.tenant, id, self.level);
         let is_told = self.metadata.is_consistent && self.class.is_replicated();
+        let near = self.near.as_ref().filter(|_| self.metadata.distance);
+        let distance = near.and_then(|it| it.measure(self.class)(object));
         Ok(SearchResult {
             properties: Some(self.properties(&self.class.name, object, self.picks)?),
             metadata: Some(MetadataResult {
                 is_consistent: is_told.then_some(is_consistent),
+                distance: distance.unwrap_or_default() as f32,
+                distance_present: distance.is_some(),
                 ..metadata(&self.metadata, id, object)
             }),
         })

@@ -94,6 +94,8 @@ pub(in crate::sandbox::grpc) struct MetadataRequest {
     pub(in crate::sandbox::grpc) creation_time_unix: bool,
     #[prost(bool, tag = "4")]
     pub(in crate::sandbox::grpc) last_update_time_unix: bool,
+    #[prost(bool, tag = "5")]
+    pub(in crate::sandbox::grpc) distance: bool,
     #[prost(bool, tag = "7")]
     pub(in crate::sandbox::grpc) score: bool,
     #[prost(bool, tag = "8")]
@@ -144,6 +146,10 @@ pub(in crate::sandbox::grpc) struct MetadataResult {
     pub(in crate::sandbox::grpc) last_update_time_unix: i64,
     #[prost(bool, tag = "6")]
     pub(in crate::sandbox::grpc) last_update_time_unix_present: bool,
+    #[prost(float, tag = "7")]
+    pub(in crate::sandbox::grpc) distance: f32,
+    #[prost(bool, tag = "8")]
+    pub(in crate::sandbox::grpc) distance_present: bool,
     #[prost(bool, tag = "12")]
     pub(in crate::sandbox::grpc) score_present: bool,
     #[prost(bool, tag = "14")]
@@ -188,7 +194,7 @@ pub(in crate::sandbox::grpc) struct Filters {
     pub(in crate::sandbox::grpc) on: Vec<String>,
     #[prost(message, repeated, tag = "3")]
     pub(in crate::sandbox::grpc) filters: Vec<Filters>,
-    #[prost(oneof = "FilterValue", tags = "4, 5, 6, 7, 9, 10, 11, 12")]
+    #[prost(oneof = "FilterValue", tags = "4, 5, 6, 7, 9, 10, 11, 12, 13")]
     pub(in crate::sandbox::grpc) value: Option<FilterValue>,
     #[prost(message, optional, tag = "20")]
     pub(in crate::sandbox::grpc) target: Option<FilterTarget>,
@@ -212,6 +218,18 @@ pub(in crate::sandbox::grpc) enum FilterValue {
     Booleans(FilterBooleans),
     #[prost(message, tag = "12")]
     Numbers(FilterNumbers),
+    #[prost(message, tag = "13")]
+    Geo(FilterGeo),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::sandbox::grpc) struct FilterGeo {
+    #[prost(float, tag = "1")]
+    pub(in crate::sandbox::grpc) latitude: f32,
+    #[prost(float, tag = "2")]
+    pub(in crate::sandbox::grpc) longitude: f32,
+    #[prost(float, tag = "3")]
+    pub(in crate::sandbox::grpc) distance: f32,
 }
 
 #[derive(Clone, PartialEq, Message)]

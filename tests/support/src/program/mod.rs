@@ -31,7 +31,7 @@ use triggers::{Trigger, Triggers};
 pub enum Moment {
     /// The server does not process the request.
     Before,
-    /// The server processes the request, but the child gets no reply.
+    /// The server processes the request, but the child gets no reply. Objects are stored and not indexed.
     After,
 }
 
@@ -251,14 +251,15 @@ impl World {
         kind: (&str, &str),
         moment: Moment,
     ) -> Ended {
-        if moment == Moment::Before {
-            self.sandbox.faults().add(Rule {
-                method: Some(kind.0.to_owned()).filter(|method| !method.is_empty()),
-                path: kind.1.to_owned(),
-                when: When::Nth(number..=number),
-                fault: Fault::ResetBefore,
-            });
-        }
+        self.sandbox.faults().add(Rule {
+            method: Some(kind.0.to_owned()).filter(|method| !method.is_empty()),
+            path: kind.1.to_owned(),
+            when: When::Nth(number..=number),
+            fault: match moment {
+                Moment::Before => Fault::ResetBefore,
+                Moment::After => Fault::ResetAfter,
+            },
+        });
         // Requests of the child wait for this lock until the trigger has the handle of the child.
         let slot: Arc<Mutex<Option<Arc<Mutex<Child>>>>> = Arc::default();
         let mut holding = slot.lock().unwrap();

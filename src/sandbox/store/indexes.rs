@@ -1,0 +1,166 @@
+//! Indexing, the second step of a write, and what tests may do to the indexes.
+//!
+//! The server stores the objects of a request, then indexes them, and stops if the request is cancelled. It skips an
+//! object that arrives again with the same vectors and coordinates, so repeating a write does not make it findable.
+
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use crate::sandbox::store::class::{Class, Partition};
+use crate::sandbox::store::memory::Store;
+use crate::sandbox::store::object::{Holes, NodeSet, Object};
+
+/// An object that a request has stored and not yet indexed.
+#[derive(Debug)]
+pub(in crate::sandbox) struct Unindexed {
+    pub class: String,
+    pub tenant: String,
+    pub id: Uuid,
+    /// See [`Holes::version`].
+    pub version: u64,
+    /// The nodes that got the write.
+    pub nodes: NodeSet,
+}
+
+impl Store {
+    /// Takes objects out of the vector and geo indexes of one node, or of all. `tenant` is `""` without tenants.
+    pub fn unindex(&self, collection: &str, tenant: &str, ids: &[Uuid], node: Option<usize>) {
+        let nodes = node.map_or(NodeSet::ALL, |node| NodeSet::of([node]));
+        self.edit_holes(collection, tenant, ids, |holes| {
+            holes.vectors = holes.vectors.with(nodes)
+        });
+    }
+
+    /// Takes objects out of all indexes on all nodes. Filters and batch deletes miss them; cursors and calls by id do not.
+    pub fn unindex_ids(&self, collection: &str, tenant: &str, ids: &[Uuid]) {
+        self.unindex(collection, tenant, ids, None);
+        self.edit_holes(collection, tenant, ids, |holes| holes.in_filters = true);
+    }
+
+    /// The tenant and id of each object that some index of some node lacks, including queued ones.
+    pub fn unfindable(&self, collection: &str) -> Vec<(String, Uuid)> {
+        let data = self.read();
+        let Some(class) = data.class(collection) else {
+            return Vec::new();
+        };
+        let is_missed = |object: &Object| {
+            let is_hidden = data.nodes.all().any(|node| object.holes.hide_from(node));
+            object.holes.in_filters || (is_hidden && class.has_index_for(object))
+        };
+        let mut missed = Vec::new();
+        for (tenant, partition) in &class.partitions {
+            let objects = partition.objects.iter().filter(|(_, it)| is_missed(it));
+            missed.extend(objects.map(|(id, _)| (tenant.clone(), *id)));
+        }
+        missed
+    }
+
+    /// Queues the vectors of later requests, like `ASYNC_INDEXING`. Each request for the state of a collection's shards
+    /// first indexes this many objects in each tenant; 0 stalls the queue.
+    pub fn queue_vectors(&self, per_poll: usize) {
+        self.write().indexed_per_poll = Some(per_poll);
+    }
+
+    /// The names of the shards whose PQ or SQ is trained.
+    pub fn compressed_shards(&self, collection: &str) -> Vec<String> {
+        let data = self.read();
+        let shards = data.class(collection).into_iter().flat_map(|it| &it.shards);
+        shards
+            .filter(|it| it.is_trained)
+            .map(|it| it.name.clone())
+            .collect()
+    }
+
+    /// Indexes or queues objects, unless a later write has replaced their vectors.
+    pub(in crate::sandbox) fn index(&self, stored: Vec<Unindexed>) {
+        let is_queued = self.read().indexed_per_poll.is_some();
+        for it in stored {
+            self.edit_holes(&it.class, &it.tenant, &[it.id], |holes| {
+                if holes.version == it.version {
+                    holes.vectors = holes.vectors.without(it.nodes);
+                    holes.is_queued = is_queued;
+                }
+            });
+        }
+    }
+
+    /// Works off a part of the queues of a collection.
+    pub(in crate::sandbox) fn drain_queues(&self, collection: &str) {
+        let mut data = self.shared().write();
+        let (Some(count), Some(class)) = (data.indexed_per_poll, data.class_mut(collection)) else {
+            return;
+        };
+        for partition in class.partitions.values_mut() {
+            let queued = partition
+                .objects
+                .values_mut()
+                .filter(|it| it.holes.is_queued);
+            queued
+                .take(count)
+                .for_each(|it| Arc::make_mut(it).holes.is_queued = false);
+        }
+    }
+
+    fn edit_holes(&self, collection: &str, tenant: &str, ids: &[Uuid], edit: impl Fn(&mut Holes)) {
+        let mut data = self.write();
+        let Some(partition) = data
+            .class_mut(collection)
+            .and_then(|it| it.partitions.get_mut(tenant))
+        else {
+            return;
+        };
+        for id in ids {
+            if let Some(object) = partition.objects.get_mut(id) {
+                edit(&mut Arc::make_mut(object).holes);
+            }
+        }
+    }
+}
+
+impl Class {
+    /// The number of queued objects in a shard. Without tenants, the first shard has them all.
+    pub(in crate::sandbox) fn queue_length(&self, shard: &str) -> usize {
+        let is_first = self.shards.first().is_some_and(|it| it.name == shard);
+        let whole = self.partitions.get("").filter(|_| is_first);
+        let objects = whole
+            .or(self.partitions.get(shard))
+            .into_iter()
+            .flat_map(|it| it.objects.values());
+        objects
+            .filter(|it| it.holes.is_queued && self.has_index_for(it))
+            .count()
+    }
+
+    /// Trains PQ and SQ in the active shards that have vectors, as an update of the definition does.
+    pub(in crate::sandbox) fn train(&mut self) {
+        let needs_training = self
+            .named_vectors()
+            .map(|(_, it)| it)
+            .chain([&self.definition])
+            .any(|it| {
+                let config = &it["vectorIndexConfig"];
+                config["pq"]["enabled"] == true || config["sq"]["enabled"] == true
+            });
+        for at in 0..self.shards.len() {
+            let tenant = if self.has_tenants() {
+                self.shards[at].name.as_str()
+            } else {
+                ""
+            };
+            let has_vectors = self
+                .partition(tenant)
+                .is_ok_and(|it: &Partition| !it.dimensions.is_empty());
+            self.shards[at].is_trained |= needs_training && has_vectors;
+        }
+    }
+
+    /// True if the object has something for a vector or geo index.
+    fn has_index_for(&self, object: &Object) -> bool {
+        let skipped = self.skipped_indexes();
+        let named = object.vectors.iter().map(|(name, _)| &**name);
+        let mut names = named.chain(object.vector.as_ref().map(|_| ""));
+        names.any(|name| !skipped.contains(&name.into()))
+            || self.coordinates(object).iter().any(|it| !it.is_null())
+    }
+}
