@@ -8,7 +8,7 @@ import http.client
 import signal
 import time
 
-from cluster import call
+from cluster import call, wait_until
 
 from .servers import MEMORY_LIMIT_MIB
 
@@ -70,6 +70,12 @@ def read_only(run):
 
 def memory(run):
     """Another client's large, unfinished upload keeps the node above its GOMEMLIMIT, until it has refused a write."""
+
+    def refusals():
+        # The proxy cannot see them: gRPC compresses its errors, and a queue only logs them.
+        return sum(log.read_bytes().count(b"not enough memory") for log in (run.log, run.servers.folder / "node1.log"))
+
+    before = refusals()
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", run.servers.port(1), timeout=60)) as upload:
         headers = {"Content-Type": "application/json", "Content-Length": MEMORY_LIMIT_MIB << 20}
         upload.request("POST", "/v1/batch/objects", b"{", headers)
@@ -77,7 +83,10 @@ def memory(run):
         for _ in range(MEMORY_LIMIT_MIB // 2 + 16):
             upload.send(b" " * (1 << 20))
         time.sleep(run.rng.uniform(0, 0.4))  # The node looks at its memory twice a second.
-        return run.proxy.await_reply_with(b"not enough memory", seconds=5)
+        run.proxy.replies_pass.set()
+        with contextlib.suppress(TimeoutError):
+            wait_until("no refusal", lambda: refusals() > before, seconds=8)
+    return refusals() > before
 
 
 FAULTS = {
