@@ -13,6 +13,7 @@ use crate::commands::request::{Request, Work};
 use crate::commands::session::notes::{JOURNAL_LOST, RESUMED, RUN};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
 use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe, kept};
+use crate::commands::tenants::record;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Identity, JobId, JobKind, Spec};
@@ -464,6 +465,8 @@ impl<'a> Driver<'a> {
             self.session.warn(why);
         }
         let taken_over = operation.make_room(plan, earlier.as_ref()).await?;
+        let inactive_tenants = earlier.as_ref().map(|it| it.folder.text(record::FILE));
+        let inactive_tenants = inactive_tenants.transpose()?.flatten();
         let discard = |earlier: Earlier| {
             for owed in earlier.folder.obligations()? {
                 if earlier.fate == Fate::Restarts || taken_over.contains(&owed) {
@@ -480,6 +483,7 @@ impl<'a> Driver<'a> {
             driver: self,
             work: operation.work(),
             taken_over: &taken_over,
+            inactive_tenants,
         };
         let claimed = operation.begin(plan, new).await?;
         earlier.map_or(Ok(()), discard)?;
@@ -504,6 +508,8 @@ pub(super) struct NewJob<'a> {
     pub driver: &'a Driver<'a>,
     work: Work,
     taken_over: &'a [Obligation],
+    /// The record of the tenants that the earlier job has created as inactive.
+    inactive_tenants: Option<String>,
 }
 
 impl NewJob<'_> {
@@ -533,6 +539,9 @@ impl NewJob<'_> {
             self.driver.record(self.work, folder)?;
             for owed in self.taken_over {
                 folder.save_obligation(owed)?;
+            }
+            if let Some(text) = &self.inactive_tenants {
+                folder.save(record::FILE, text.as_bytes())?;
             }
             fill(folder)
         })?;

@@ -4,6 +4,7 @@
 
 mod bad_input;
 mod checkpoints;
+mod inactive_tenants;
 mod late_processes;
 mod partitions;
 mod site;

@@ -9,6 +9,7 @@ use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
 use crate::commands::target::cancel_targets;
+use crate::commands::tenants::record::TenantRecord;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::CollectionName;
@@ -24,7 +25,7 @@ pub(in crate::commands) async fn cancel(
     remove_target: bool,
 ) -> Result<()> {
     let state = folder.state()?;
-    if !folder.obligations()?.is_empty() {
+    if !folder.obligations()?.is_empty() || !TenantRecord::all(&folder)?.is_empty() {
         let (source, target) = (source.client(Role::Source)?, target.client(Role::Target)?);
         check_address(session, &as_source(&state)?, &source)?;
         check_address(session, &state, &target)?;

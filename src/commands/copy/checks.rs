@@ -185,6 +185,7 @@ impl Member<'_> {
             cut_over: facts
                 .cut_over_done()
                 .map(|done| (done.target_time, done.source_time)),
+            to_activate_in_target: self.target.to_activate().await?,
             to_activate: TenantsToActivate {
                 tenants: self.seen.to_activate.clone(),
                 folder: self.target.folder.clone(),

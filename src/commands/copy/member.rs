@@ -372,10 +372,12 @@ impl Member<'_> {
         tenants.retain(|tenant| followed.has(&tenant.name, true));
         let version = version_numbers(&self.version).unwrap_or_default();
         let made = &facts.created()?.made;
+        // This may activate tenants of the target, so it comes first.
+        let expired = self.count_expired(facts).await?;
         Ok(Settled {
             aliases: self.target.settle(made, tenants, &aliases, version).await?,
             unlisted,
-            expired: self.count_expired(facts).await?,
+            expired,
         })
     }
 

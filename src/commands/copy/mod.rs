@@ -34,6 +34,7 @@ use super::target::{
     self, Created, Rules, Target, Wording, encode_definitions, subject_of, take_back_all,
     with_complete,
 };
+use crate::commands::tenants::inactive::InactiveTenants;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Identity};
@@ -417,6 +418,8 @@ fn member<'a>(
     let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
     source_guard.trust()?;
     let guard = Guard::new(target.clone(), request.name.clone(), folder.clone(), state)?;
+    let guard = Arc::new(guard);
+    let inactive = InactiveTenants::open(target.clone(), guard.clone(), folder.clone())?;
     let began = session::notes::began(state)?;
     let selection = expiry::alive(planned.selection, &planned.ends.found.definition, began)?;
     Ok(Member {
@@ -438,7 +441,8 @@ fn member<'a>(
             session,
             client: target,
             folder: folder.clone(),
-            guard: Arc::new(guard),
+            guard,
+            inactive,
             name: request.name.clone(),
             definition: planned.fitted.definition,
             rules: request.rules(),

@@ -32,7 +32,8 @@ impl SourceTenants {
 }
 
 impl Member<'_> {
-    /// Compares the tenants of both ends.
+    /// Compares the tenants of both ends. Those that applications have activated in the source are compared from now on,
+    /// so they are activated in the target, too.
     pub(super) async fn source_tenants(
         &self,
         facts: &MemberFacts,
@@ -71,6 +72,7 @@ impl Member<'_> {
         }
         found.deleted = copied.into_keys().map(str::to_owned).collect();
         found.active.sort();
+        self.target.inactive.keep_active(&found.active).await?;
         Ok(found)
     }
 }

@@ -13,6 +13,7 @@ use crate::commands::copy::sync;
 use crate::commands::session::rejects::{self, SameReason};
 use crate::commands::session::{Session, add_to_report};
 use crate::commands::target::{Finished, dependents};
+use crate::commands::tenants::sink::ActivatingSink;
 use crate::commands::verify::stage;
 use crate::engine::{Ends, Verb};
 use crate::error::Result;
@@ -119,7 +120,10 @@ async fn run_one(
         }
         Stage::CreateTenants => {
             let tenants = facts.created()?.tenants.clone();
-            member.target.make_tenants(tenants).await?;
+            member
+                .target
+                .prepare_tenants(&facts.created()?.made, tenants)
+                .await?;
         }
         Stage::FindIds if member.may_repeat_ids() => {
             facts.distinct_ids = Some(member.count_distinct_ids(facts).await?)
@@ -133,6 +137,7 @@ async fn run_one(
         Stage::Settle => facts.settle(member.settle(facts).await?),
         Stage::Release => {
             member.target.remember_what_is_left().await?;
+            member.target.inactive.forget()?;
             member.target.release()?;
             facts.is_released = true;
         }
@@ -258,10 +263,9 @@ impl Verb for Copy<'_> {
             let mut ends = Vec::new();
             for (member, facts) in &open {
                 let opened = member.object_ends(job, facts).await;
-                ends.push((
-                    member.number,
-                    opened.map_err(|error| error.of_member(member.number))?,
-                ));
+                let (source, sink) = opened.map_err(|error| error.of_member(member.number))?;
+                let sink = ActivatingSink::new(sink, vec![member.target.inactive.clone()]);
+                ends.push((member.number, (source, sink)));
             }
             let (sources, sinks) = Group::of(ends).unzip();
             let expected = open.iter().map(|(member, _)| member.expected()).sum();
@@ -270,9 +274,12 @@ impl Verb for Copy<'_> {
         let doing = "write the references";
         self.session.reporter.event(&Event::Stage { doing });
         let mut ends = Vec::new();
+        let group: Vec<_> = self.members.iter().map(|it| &it.target).collect();
         for (member, facts) in open {
             if member.has_references()? {
-                ends.push((member.number, member.reference_ends(facts)?));
+                let (source, sink) = member.reference_ends(facts)?;
+                let sink = ActivatingSink::new(sink, member.target.needed_for_references(&group));
+                ends.push((member.number, (source, sink)));
             }
         }
         let (sources, sinks) = Group::of(ends).unzip();

@@ -40,6 +40,8 @@ pub(in crate::commands) struct CopiedPart<'a> {
     pub cut_over: Option<(i64, i64)>,
     /// Inactive tenants of the source that are activated to read them.
     pub to_activate: TenantsToActivate,
+    /// The same for the target.
+    pub to_activate_in_target: TenantsToActivate,
 }
 
 /// Compares every object of the target with the source, before the tenants of the target get their final states.
@@ -57,7 +59,8 @@ pub(in crate::commands) async fn verify_copy(
     };
     // The second end is the one whose times are judged.
     let one = Seen::of_collection(session, part.target, part.target_name).await;
-    let one = one.map_err(of_target)?;
+    let mut one = one.map_err(of_target)?;
+    one.allow_activation(part.to_activate_in_target);
     let mut two = Seen::of_collection(session, part.source, part.source_name).await?;
     two.allow_activation(part.to_activate);
     two.select(&part.selection);

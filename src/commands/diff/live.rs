@@ -123,26 +123,39 @@ pub(in crate::commands) struct RestoredPart<'a> {
 /// Compares the restored objects with the archive, before activated tenants are deactivated.
 pub(in crate::commands) async fn verify_restore(
     session: &Session,
+    part: RestoredPart<'_>,
+) -> Result<Comparison> {
+    verify_restore_activating(session, part, None).await
+}
+
+/// Like [`verify_restore`]. Activates the tenants in `to_activate` to read them.
+pub(in crate::commands) async fn verify_restore_activating(
+    session: &Session,
     mut part: RestoredPart<'_>,
+    to_activate: Option<TenantsToActivate>,
 ) -> Result<Comparison> {
     let judge = Restored {
         rejected: std::mem::take(&mut part.rejected),
         merged: part.merged,
         keeps: part.keeps,
     };
-    compare_restored(session, part, &judge).await
+    compare_restored(session, part, &judge, to_activate).await
 }
 
 async fn compare_restored(
     session: &Session,
     part: RestoredPart<'_>,
     judge: &dyn Judge,
+    to_activate: Option<TenantsToActivate>,
 ) -> Result<Comparison> {
     let mut one = Seen::of_archive(part.archive);
     // The objects in the archive refer to the old names.
     one.definition = with_names(&part.definition, &part.renames.reversed())?;
     one.select(&part.selection);
-    let two = Seen::of_collection(session, part.client, part.name).await?;
+    let mut two = Seen::of_collection(session, part.client, part.name).await?;
+    if let Some(to_activate) = to_activate {
+        two.allow_activation(to_activate);
+    }
     let wanted = Wanted {
         limit: NAMED,
         skip_inactive: true,
@@ -161,7 +174,7 @@ pub(in crate::commands) async fn is_part_of(
     session: &Session,
     part: RestoredPart<'_>,
 ) -> Result<bool> {
-    let found = compare_restored(session, part, &Part).await?;
+    let found = compare_restored(session, part, &Part, None).await?;
     Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
 }
 

@@ -39,7 +39,7 @@ pub(crate) use live::verify_cluster;
 pub use live::verify_live;
 pub(super) use live::{
     DELETED_SINCE, RestoredPart, SinceBackup, another_life, is_part_of, of_target, verify_backup,
-    verify_restore,
+    verify_restore, verify_restore_activating,
 };
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
 

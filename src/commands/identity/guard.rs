@@ -16,7 +16,7 @@ use super::{Doubt, Marks, Same, Witness, look};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::journal::{JobFolder, State};
-use crate::model::{CollectionName, Key};
+use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::Page;
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Recognise, Role};
@@ -101,6 +101,18 @@ impl Guard {
     /// What identifies the collection now.
     pub fn marks(&self) -> Marks {
         self.known().marks.clone()
+    }
+
+    /// The tenants that must stay active to identify the collection: those of the first witness of two writes. If a run
+    /// is killed while it repeats one of these writes, the other witness is still valid.
+    pub fn witness_tenants(&self) -> Vec<Tenant> {
+        let known = self.known();
+        let all = known.marks.witnesses.iter().chain(&known.gathered);
+        // A write offers its first and its last object.
+        all.step_by(2)
+            .take(2)
+            .map(|it| it.key.tenant.clone())
+            .collect()
     }
 
     /// Changes what identifies the collection; durable on return.

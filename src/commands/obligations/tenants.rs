@@ -1,9 +1,10 @@
 //! Activates inactive tenants for a while.
 
+use crate::commands::tenants::record::TenantRecord;
 use crate::error::Result;
 use crate::journal::{JobFolder, Obligation};
 use crate::model::CollectionName;
-use crate::weaviate::{Client, TenantState, TenantStatus};
+use crate::weaviate::{Client, Role, TenantState, TenantStatus};
 
 /// Activates tenants. The job records them first, so that the next run or `jobs cancel` deactivates them after a crash. May be
 /// repeated.
@@ -21,7 +22,10 @@ pub(in crate::commands) async fn activate(
     if tenants.is_empty() {
         return Ok(owed);
     }
-    folder.save_obligation(&owed)?;
+    // A job has a record of its own for the tenants that it keeps inactive in a target.
+    if client.role() == Role::Source || TenantRecord::read(folder, name)?.tenants.is_empty() {
+        folder.save_obligation(&owed)?;
+    }
     let active = tenants.iter().map(|name| TenantState {
         name: name.clone(),
         status: TenantStatus::Hot,

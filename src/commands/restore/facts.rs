@@ -23,11 +23,11 @@ pub(super) enum Stage {
     Create,
     /// With `--on-conflict fail`: compare the collection with the archive before anything is written.
     CheckConflicts,
-    /// Create the tenants, all of them active.
+    /// Create the tenants that are active throughout the job.
     CreateTenants,
     /// Count the objects in the collection.
     Count,
-    /// Compare the collection with the archive while every tenant is active.
+    /// Compare the collection with the archive.
     Verify,
     /// Set tenant states and automation flags, and create aliases.
     Settle,
@@ -95,6 +95,16 @@ impl MemberFacts {
     /// The part of the archive that is restored.
     pub fn taken(&self) -> Result<&SelectedPart> {
         learned_by(Stage::Create, self.created.as_ref()).map(|(taken, _)| taken)
+    }
+
+    /// The number of objects to write in each tenant; empty if it is not known.
+    pub fn objects_by_tenant(&self) -> Result<&[(Tenant, u64)]> {
+        let taken = self.taken()?;
+        Ok(if taken.repeated == 0 {
+            &taken.tenants[..]
+        } else {
+            &[]
+        })
     }
 
     /// The target collection.

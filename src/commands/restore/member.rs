@@ -1,6 +1,6 @@
 //! One collection of a restore: its archive and its target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::OnceCell;
@@ -20,6 +20,7 @@ use crate::commands::session::Session;
 use crate::commands::target::{
     ConflictSink, ContentHasher, ExistingObjects, Target, Wording, refuse_conflict,
 };
+use crate::commands::tenants::activation::TenantsToActivate;
 use crate::commands::verify::stage;
 use crate::commands::verify::stage::Verification;
 use crate::commands::{diff, lookup, reconcile};
@@ -137,7 +138,7 @@ impl Member<'_> {
 
     /// Refuses if an existing object differs, before anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let comparison = self.compare(facts);
+        let comparison = self.compare(facts, None);
         let found = self.session.stop.cuts_short(comparison).await?;
         let differs = |difference: &Difference| match difference {
             Difference::Object {
@@ -186,7 +187,7 @@ impl Member<'_> {
     }
 
     /// Checks that it is still the same collection and that every replica has the objects, and counts the objects of
-    /// each active tenant.
+    /// each tenant.
     pub async fn count(&self, facts: &mut MemberFacts) -> Result<()> {
         let target = &self.target;
         target.guard.check().await?;
@@ -198,7 +199,12 @@ impl Member<'_> {
                 .spread_all(InOrder::of(&policy, &source, source.lanes()))
                 .await?;
         }
-        let counts = target.count_what_is_left().await?.into_iter().collect();
+        let mut inactive = Vec::from_iter(target.inactive_tenants().await?);
+        if self.is_without_objects() {
+            inactive.clear();
+        }
+        let mut counts = BTreeMap::from_iter(target.count_what_is_left().await?);
+        counts.extend(target.count_inactive(&inactive).await?);
         lookup::warn_of_slow_counts(self.session, &target.client);
         let mut uncounted = facts.uncounted(&counts)?;
         if !uncounted.is_empty() {
@@ -217,12 +223,16 @@ impl Member<'_> {
     }
 
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
-        let comparison = self.compare(facts);
+        let comparison = self.compare(facts, Some(self.target.to_activate().await?));
         let made = stage::make(self.session, &self.target.folder, comparison).await;
         made.map_err(|error| error.within("the collection was not compared with the archive"))
     }
 
-    async fn compare(&self, facts: &MemberFacts) -> Result<Comparison> {
+    async fn compare(
+        &self,
+        facts: &MemberFacts,
+        to_activate: Option<TenantsToActivate>,
+    ) -> Result<Comparison> {
         let part = RestoredPart {
             archive: Archive::clone(&self.archive),
             selection: self.selection(facts)?,
@@ -234,7 +244,7 @@ impl Member<'_> {
             merged: self.request.merge,
             keeps: self.request.keeps_existing(),
         };
-        let compared = diff::verify_restore(self.session, part).await;
+        let compared = diff::verify_restore_activating(self.session, part, to_activate).await;
         compared.map_err(diff::of_target)
     }
 
@@ -246,14 +256,22 @@ impl Member<'_> {
             is_needed_later && tenants.iter().any(|it| it.status == TenantStatus::Cold);
         if stays_active {
             tenants.clear();
+            let which = if target.inactive.is_empty() {
+                "all"
+            } else {
+                "some"
+            };
             self.session.warn(&format!(
-                "all tenants of `{}` stay active until the job is finished, because a collection that has failed refers to them",
+                "{which} tenants of `{}` stay active until the job is finished, because a collection that has failed refers to them",
                 target.name
             ));
         }
         if facts.is_released {
             target.guard.check().await?;
             target.deactivate(facts.made()?, tenants).await?;
+            if !stays_active {
+                target.inactive.forget()?;
+            }
             facts.is_kept_active = stays_active;
             return target.remember_what_is_left().await;
         }

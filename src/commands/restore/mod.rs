@@ -39,6 +39,7 @@ use super::target::{
 use super::verify::stage;
 use crate::archive::{Archive, Contents, Selection, TenantEntry};
 use crate::commands::permissions::{self, Step};
+use crate::commands::tenants::inactive::InactiveTenants;
 use crate::error::Result;
 use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, State};
@@ -510,7 +511,12 @@ fn verb<'a>(
             planned.name.clone(),
             planned.rules(),
         );
-        let guard = Guard::new(client, name, folder.clone(), &claimed.state)?;
+        let guard = Arc::new(Guard::new(
+            client.clone(),
+            name,
+            folder.clone(),
+            &claimed.state,
+        )?);
         members.push(Member {
             session,
             request: planned.request,
@@ -525,7 +531,8 @@ fn verb<'a>(
                 session,
                 client: planned.client,
                 folder: folder.clone(),
-                guard: Arc::new(guard),
+                inactive: InactiveTenants::open(client, guard.clone(), folder.clone())?,
+                guard,
                 name: planned.name,
                 definition: planned.fitted.definition,
                 rules,

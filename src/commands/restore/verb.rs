@@ -11,6 +11,7 @@ use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::lanes_to_plan;
 use crate::commands::target::{Finished, FoundConflicts, dependents, with_complete};
+use crate::commands::tenants::sink::ActivatingSink;
 use crate::engine::{Ends, Verb};
 use crate::error::{Error, Result};
 use crate::event::Event;
@@ -212,7 +213,10 @@ async fn run_one(
         Stage::Create => {}
         Stage::CheckConflicts => member.refuse_conflicts(facts).await?,
         Stage::CreateTenants => {
-            member.target.make_tenants(member.tenants(facts)?).await?;
+            member
+                .target
+                .prepare_tenants(facts.made()?, member.tenants(facts)?)
+                .await?;
         }
         Stage::Count => member.count(facts).await?,
         Stage::Verify if member.is_to_be_verified()? => {
@@ -222,6 +226,9 @@ async fn run_one(
         Stage::Settle => member.settle(facts, is_needed_later).await?,
         Stage::Release => {
             member.target.remember_what_is_left().await?;
+            if !facts.is_kept_active {
+                member.target.inactive.forget()?;
+            }
             member.target.release()?;
             facts.is_released = true;
         }
@@ -299,13 +306,15 @@ impl Verb for Restore<'_> {
     async fn ends(&self, pass: Pass, job: &Job, facts: &RestoreFacts) -> Result<Ends> {
         let (mut expected, mut sources, mut sinks) = (0, Vec::new(), Vec::new());
         if pass == Pass::References {
+            let group: Vec<_> = self.members.iter().map(|it| &it.target).collect();
             let (mut sources, mut sinks) = (Vec::new(), Vec::new());
             for (member, facts) in self.open(job, facts) {
                 if member.has_references()? {
                     let (source, sink) = member.reference_ends(job, facts)?;
                     expected += facts.taken()?.expected;
                     sources.push((member.number, source));
-                    sinks.push((member.number, sink));
+                    let needed = member.target.needed_for_references(&group);
+                    sinks.push((member.number, ActivatingSink::new(sink, needed)));
                 }
             }
             if let Some(member) = self.members.first() {
@@ -328,7 +337,9 @@ impl Verb for Restore<'_> {
                 of_shares.get_or_insert_default().extend(lanes);
             }
             sources.push((member.number, source));
-            sinks.push((member.number, member.sink(job, facts)?));
+            let sink = member.sink(job, facts)?;
+            let sink = ActivatingSink::new(sink, vec![member.target.inactive.clone()]);
+            sinks.push((member.number, sink.expecting(facts.objects_by_tenant()?)));
             expected += objects;
         }
         let ends = Ends::new(Group::of(sources), Group::of(sinks));

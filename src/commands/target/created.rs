@@ -4,6 +4,8 @@ use crate::commands::identity::{Doubt, Marks, Same, ask, refused};
 use crate::commands::obligations;
 use crate::commands::obligations::definition::active;
 use crate::commands::session::Session;
+use crate::commands::tenants::inactive::states;
+use crate::commands::tenants::record::TenantRecord;
 use crate::error::{Error, Result};
 use crate::event::{Event, Plan};
 use crate::journal::{JobFolder, Obligation, State};
@@ -157,7 +159,35 @@ pub(in crate::commands) async fn cancel_targets(
             }
         }
     }
-    obligations::put_back_except(session, (folder, state), client, &gone).await
+    obligations::put_back_except(session, (folder, state), client, &gone).await?;
+    // Last, because only active tenants identify a collection.
+    deactivate_recorded(session, client, folder, state).await
+}
+
+/// Deactivates the tenants that an interrupted job has left active, in the collections that are proven to be its targets.
+async fn deactivate_recorded(
+    session: &Session,
+    client: &Client,
+    folder: &JobFolder,
+    state: &State,
+) -> Result<()> {
+    let policy = session.first_contact();
+    for (name, record) in TenantRecord::all(folder)? {
+        let name = CollectionName::parse(&name)?;
+        let marks = Marks::read(folder, state, &name)?;
+        if !ask(&policy, client, &name, &marks).await?.is_yes() {
+            continue;
+        }
+        let listed = policy.run("list tenants", || client.tenants(&name)).await?;
+        let left = active(&listed)
+            .into_iter()
+            .filter(|it| record.tenants.contains(it));
+        let left = states(&left.collect(), TenantStatus::Cold);
+        policy
+            .run("deactivate tenants", || client.set_tenants(&name, &left))
+            .await?;
+    }
+    Ok(())
 }
 
 /// Removes the collections only if the job is proven to have created each of them.

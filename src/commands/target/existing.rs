@@ -14,6 +14,7 @@ use crate::commands::session::notes::JOURNAL_LOST;
 use crate::commands::session::shares::PLANNED;
 use crate::commands::target::created::cancel_hint;
 use crate::commands::target::{Created, Rules, check_merge};
+use crate::commands::tenants::record::TenantRecord;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, JobId, Tally};
@@ -71,7 +72,7 @@ impl Existing<'_> {
                     check_merge(self.session, self.rules, name, (wanted, found))?;
                 }
                 match found.has_tenants()? {
-                    true => self.check_active().await,
+                    true => self.check_active(own).await,
                     false => Ok(()),
                 }
             }
@@ -116,16 +117,21 @@ impl Existing<'_> {
         Ok(Created::claim(&owed, self.name).is_some())
     }
 
-    /// Refuses inactive tenants: their objects can be neither compared nor written.
-    async fn check_active(&self) -> Result<()> {
+    /// Refuses inactive tenants: their objects can be neither compared nor written. Those that the job `own` has
+    /// created are activated when they are needed.
+    async fn check_active(&self, own: Option<&JobId>) -> Result<()> {
         if self.filled.is_empty() {
             return Ok(());
         }
         let (client, name) = (self.client, self.name);
         let policy = self.session.context().policy;
         let there = policy.run("list tenants", || client.tenants(name)).await?;
+        let own = own.map(|job| TenantRecord::of_job(&self.session.state, job, name));
+        let own = own.transpose()?.unwrap_or_default().tenants;
         let blocks = |tenant: &&TenantState| {
-            tenant.status != TenantStatus::Hot && self.filled.contains(&tenant.name)
+            tenant.status != TenantStatus::Hot
+                && self.filled.contains(&tenant.name)
+                && !own.contains(&Tenant::named(&tenant.name))
         };
         let inactive: Vec<&TenantState> = there.iter().filter(blocks).collect();
         match inactive.first() {

@@ -20,12 +20,14 @@ mod references;
 mod replicas;
 mod restart;
 mod tenants;
+mod windows;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crate::commands::identity::Guard;
 use crate::commands::session::Session;
+use crate::commands::tenants::inactive::InactiveTenants;
 use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
@@ -110,6 +112,8 @@ pub(super) struct Target<'a> {
     pub client: Arc<Client>,
     pub folder: Arc<JobFolder>,
     pub guard: Arc<Guard>,
+    /// The tenants that are active only while the job works on them.
+    pub inactive: Arc<InactiveTenants>,
     pub name: CollectionName,
     /// The wanted definition, with the target's name.
     pub definition: Definition,

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::commands::identity::replicas;
 use crate::commands::key_merge::KeyStream;
 use crate::commands::lookup;
-use crate::commands::obligations::definition::active;
 use crate::commands::target::Target;
+use crate::commands::tenants::inactive::divide;
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::model::{Key, Tenant};
@@ -26,22 +26,29 @@ impl Target<'_> {
         let doing = "check that every replica has the objects";
         self.session.reporter.event(&Event::Stage { doing });
         lookup::incarnation(self.session, &self.client, &self.name, &self.definition).await?;
-        let policy = self.session.context().policy;
-        let mut tenants = BTreeSet::from([Tenant::NONE]);
-        if self.definition.has_tenants()? {
-            // The job reports tenants that others have deactivated or deleted.
-            let list = || self.client.tenants(&self.name);
-            tenants.extend(active(&policy.run("list tenants", list).await?));
-        }
+        // The job reports tenants that others have deactivated or deleted.
+        let tenants: BTreeSet<Tenant> = self.windows().await?.into_iter().flatten().collect();
         let mut keys = Vec::new();
         while let Some((key, _)) = written.next().await? {
             keys.extend(tenants.contains(&key.tenant).then_some(key));
             if keys.len() == GROUP {
-                self.spread(std::mem::take(&mut keys), Effect::Written)
-                    .await?;
+                self.spread_in_windows(&std::mem::take(&mut keys)).await?;
             }
         }
-        self.spread(keys, Effect::Written).await
+        self.spread_in_windows(&keys).await
+    }
+
+    async fn spread_in_windows(&self, keys: &[Key]) -> Result<()> {
+        let windows = divide(keys.iter().map(|key| &key.tenant), |it| {
+            self.inactive.has(it)
+        });
+        for window in windows {
+            let mut some = keys.to_vec();
+            some.retain(|key| window.binary_search(&key.tenant).is_ok());
+            self.with_active(&window, Box::pin(self.spread(some, Effect::Written)))
+                .await?;
+        }
+        Ok(())
     }
 
     /// Returns once every replica has the same version of these objects of active tenants, or none has them.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::obligations::definition::active;
 use crate::commands::target::{Made, Target};
+use crate::commands::tenants::inactive::CREATED_AT_ONCE;
 use crate::commands::{lookup, obligations, session};
 use crate::count::some_of;
 use crate::error::{Error, Result};
@@ -74,6 +75,17 @@ impl Target<'_> {
         })
     }
 
+    /// Creates the tenants before the data is written. If many end inactive, these are created and activated when they
+    /// are needed.
+    pub async fn prepare_tenants(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
+        let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
+        let inactive = inactive.map(|it| Tenant::named(&it.name));
+        let unused = inactive.filter(|it| !made.active.contains(it)).collect();
+        self.inactive.adopt(unused).await?;
+        tenants.retain(|it| !self.inactive.has(&Tenant::named(&it.name)));
+        self.make_tenants(tenants).await
+    }
+
     /// Creates the tenants as active; they get their final states at the end.
     pub async fn make_tenants(&self, tenants: Vec<TenantState>) -> Result<()> {
         let active = |tenant: TenantState| TenantState {
@@ -81,7 +93,7 @@ impl Target<'_> {
             ..tenant
         };
         let tenants: Vec<TenantState> = tenants.into_iter().map(active).collect();
-        for some in tenants.chunks(1_000) {
+        for some in tenants.chunks(CREATED_AT_ONCE) {
             match self.client.create_tenants(&self.name, some).await {
                 Err(error) if session::is_refusal(&error) && !self.rules.merge => {
                     return Err(self.unmake(error).await?);
@@ -145,6 +157,7 @@ impl Target<'_> {
                 some_of(&names)
             ));
         }
+        self.inactive.create_all().await?;
         self.client.set_tenants(&self.name, &others).await
     }
 

@@ -19,7 +19,7 @@ use crate::pipe::{Budget, Page, Source};
 use crate::weaviate::{Client, CollectionSource, ReadPlan};
 
 /// The maximum number of inactive tenants that are activated at the same time.
-const WINDOW: usize = 8;
+pub(in crate::commands) const WINDOW: usize = 8;
 
 /// In the job's state: the number of activated tenants whose count differs from the number of objects read.
 pub(in crate::commands) const UNCOUNTED: Note<u64> = Note::named("uncounted tenants");

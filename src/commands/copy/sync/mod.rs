@@ -18,6 +18,7 @@ use crate::commands::copy::migration::Participant;
 use crate::commands::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::reconcile::InOrder;
 use crate::commands::session::Session;
+use crate::commands::tenants::activation::ActivatingSource;
 use crate::commands::versions::Version;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
@@ -51,7 +52,7 @@ pub(super) async fn check_standbys(members: &[Member<'_>]) -> Result<()> {
     Ok(())
 }
 
-/// Makes the record of a target that the job has just filled. All its tenants must be active.
+/// Makes the record of a target that the job has just filled.
 pub(super) async fn record_standby(
     member: &Member<'_>,
     job: &Job,
@@ -74,7 +75,18 @@ pub(super) async fn record_standby(
     let comparison = member.comparison(&member.definitions().await?, &member.copied(facts)?)?;
     let (policy, all) = (&comparison.policy, vec![Bounds::ALL_KEYS]);
     let size = comparison.source.keys.keys_at_once();
-    let listed = InOrder::in_pages_of(size, policy, &comparison.target.keys, all);
+    let target = &member.target;
+    let inactive = target.inactive_tenants().await?;
+    let stored = ActivatingSource::new(
+        comparison.target.keys,
+        target.client.clone(),
+        target.folder.clone(),
+        target.name.clone(),
+        &member.copied(facts)?,
+        &inactive,
+    )
+    .without_counts();
+    let listed = InOrder::in_pages_of(size, policy, &stored, all);
     let mut keys = KeyMerge::new(copied.between(None, None), listed);
     let mut of_standby = Appender::to(&record.standby);
     while let Some((key, pair)) = keys.next().await? {

@@ -12,10 +12,11 @@ use serde::{Deserialize, Serialize};
 use crate::commands::pages::Pages;
 use crate::commands::restore::drill::neighbours::{Distance, NEIGHBOURS, Search};
 use crate::commands::session::Session;
+use crate::commands::target::Target;
 use crate::error::Result;
 use crate::model::{Definition, Key, ObjectId, Times};
 use crate::pipe::{Budget, Source, Vector, Visit, decode_vector};
-use crate::weaviate::{Client, Embedding, Nearest, index_distances};
+use crate::weaviate::{Embedding, Nearest, index_distances};
 
 /// The number of searches for each vector.
 const SEARCHES: usize = 100;
@@ -94,7 +95,7 @@ impl Index {
 /// The recall of each vector index of the collection with this definition, which holds the objects of `source`.
 pub(super) async fn measure(
     session: &Session,
-    client: &Client,
+    target: &Target<'_>,
     definition: &Definition,
     source: &impl Source,
 ) -> Result<Vec<Recall>> {
@@ -129,7 +130,10 @@ pub(super) async fn measure(
                 query: &query,
                 limit: NEIGHBOURS as u32 + 1,
             };
-            let found = policy.run("search", || client.nearest(&request)).await?;
+            let search = policy.run("search", || target.client.nearest(&request));
+            let found = target
+                .with_active(std::slice::from_ref(&key.tenant), search)
+                .await?;
             let search = Search::new(key, query, index.distance, &found);
             index.searches.push(search);
         }

@@ -121,7 +121,7 @@ impl Drill<'_> {
             self.session.reporter.event(&Event::Stage { doing });
             let source = member.source(facts).await?;
             let definition = &facts.made()?.definition;
-            all.push(recall::measure(self.session, &self.client, definition, &source).await?);
+            all.push(recall::measure(self.session, &member.target, definition, &source).await?);
         }
         Ok(all)
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::commands::target::Target;
 use crate::commands::target::contents::{Content, ContentHasher, Match};
+use crate::commands::tenants::inactive::InactiveTenants;
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};
@@ -21,6 +22,7 @@ const MAX_DENSITY: usize = 4;
 /// How existing objects are found and compared.
 pub(in crate::commands) struct ExistingObjects {
     client: Arc<Client>,
+    inactive: Arc<InactiveTenants>,
     pub(super) name: CollectionName,
     /// How ids are read, and how objects are.
     plans: (ReadPlan, ReadPlan),
@@ -55,6 +57,7 @@ impl ExistingObjects {
         ours.references = target.definition.reference_names()?;
         Ok(ExistingObjects {
             client: client.clone(),
+            inactive: target.inactive.clone(),
             name: target.name.clone(),
             plans: (
                 ReadPlan::choose(client, made, Wanted::Keys)?,
@@ -70,6 +73,8 @@ impl ExistingObjects {
 
     /// The objects of a page that the target has without some of their references.
     pub async fn lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
+        let tenants: Vec<_> = page.keys.iter().map(|key| key.tenant.clone()).collect();
+        let _in_use = Box::pin(self.inactive.activate(&tenants)).await?;
         let mut pairs = self.pairs(std::slice::from_ref(page)).await?;
         pairs.retain(|pair| pair.ours.compare(&pair.theirs) == Match::LacksReferences);
         Ok(pairs.into_iter().map(|pair| pair.key).collect())

@@ -1,0 +1,207 @@
+//! Tenants that end inactive are active only a few at a time.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use support::program::Moment;
+
+use super::partitions::{FINISH, task};
+use super::site::Site;
+use super::*;
+
+const NAMES: [&str; 2] = ["Author", ARTICLE];
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
+/// A window, two tenants with witnesses, and the one that ends active.
+const FEW: usize = 11;
+
+/// `Article` refers to `Author`. Both have 30 tenants with objects and an empty one; only `t20` is active.
+fn library(store: Store, factor: usize) -> World {
+    for name in NAMES {
+        let mut definition = sample_definition(name);
+        definition["multiTenancyConfig"] = json!({"enabled": true});
+        definition["replicationConfig"] = json!({"factor": factor});
+        if name == ARTICLE {
+            let properties = definition["properties"].as_array_mut().unwrap();
+            properties.push(json!({"name": "by", "dataType": ["Author"]}));
+        }
+        store.create(&definition).unwrap();
+        for number in 0..30 {
+            store.add_tenant(name, &format!("t{number:02}"), Activity::Cold);
+        }
+        store.fill(name, 60, 4, 1);
+        store.add_tenant(name, "empty", Activity::Cold);
+        store.set_activity(name, "t20", Activity::Hot);
+    }
+    for (article, author) in store.dump(ARTICLE).iter().zip(store.dump("Author")) {
+        let path = format!("Author/{}", author.id);
+        let (beacon, href) = (
+            format!("weaviate://localhost/{path}"),
+            format!("/v1/objects/{path}"),
+        );
+        set_property(
+            &store,
+            article,
+            "by",
+            json!([{"beacon": beacon, "href": href}]),
+        );
+    }
+    store.advance_clock(std::time::Duration::from_mins(10));
+    World::over(Settings::default(), store)
+}
+
+fn archive(source: &World, name: &str) -> String {
+    let words = format!("col backup {name} -o out --activate-tenants");
+    let path = source.path().join(source.run(&words).with(0).path());
+    path.display().to_string()
+}
+
+fn active(store: &Store, name: &str) -> usize {
+    let states = store.tenants(name).into_values();
+    states.filter(|it| *it == Activity::Hot).count()
+}
+
+/// Tells the most tenants that were active in one collection from now on.
+fn watch(world: &World) -> impl Fn() -> usize + use<> {
+    let (most, store) = (Arc::new(AtomicUsize::new(0)), world.store().clone());
+    let seen = most.clone();
+    world.sandbox.on_request(move |_| {
+        for name in store.collections() {
+            seen.fetch_max(active(&store, &name), Ordering::Relaxed);
+        }
+    });
+    move || most.load(Ordering::Relaxed)
+}
+
+#[track_caller]
+fn assert_same(source: &World, target: &World, names: &[&str]) {
+    for name in names {
+        assert!(source.store().dump(name) == target.store().dump(name));
+        assert_eq!(source.store().tenants(name), target.store().tenants(name));
+    }
+}
+
+#[test]
+fn a_restore_with_references_activates_few_tenants_wherever_it_is_killed() {
+    let source = library(Store::new(), 1);
+    let archives = NAMES.map(|name| archive(&source, name)).join(" ");
+    let words = format!("col restore {archives} --verify --resume");
+    for kind in [BATCH, ("PUT", "/v1/schema")] {
+        for number in points(7, 1) {
+            let target = World::new(Settings::default());
+            let most = watch(&target);
+            let first = target.run_killed(&words, number as u64, kind, Moment::After);
+            let was_killed = first.code.is_none();
+            if was_killed {
+                target.run(&words)
+            } else {
+                first
+            }
+            .with(0);
+            assert_same(&source, &target, &NAMES);
+            assert!(most() <= FEW, "{} at {kind:?} {number}", most());
+            if !was_killed {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn copies_syncs_and_drills_activate_few_tenants() {
+    let source = library(Store::new(), 1);
+    let most = watch(&source);
+    for (name, flags) in [
+        ("Plain", "--verify"),
+        ("Standby", "--sync --verify"),
+        ("Moved", "--block-writes --verify --force"),
+    ] {
+        let words = format!("col copy Author {name} --activate-tenants {flags}");
+        source.run_killed(&words, 3, BATCH, Moment::After);
+        source.run(&format!("{words} --resume")).with(0);
+        source.assert_equal("Author", name);
+        assert_eq!(
+            source.store().tenants(name),
+            source.store().tenants("Author")
+        );
+    }
+    archive(&source, "Author");
+    source
+        .run("backups drill --from out --same-cluster")
+        .with(0);
+    assert!(most() <= FEW, "{}", most());
+}
+
+#[test]
+fn a_tenant_that_is_activated_in_the_source_is_caught_up() {
+    let source = library(Store::new(), 1);
+    let words = "col copy Author Copy --activate-tenants --catch-up --resume";
+    source.run_killed(words, 3, BATCH, Moment::After);
+    source.store().set_activity("Author", "t03", Activity::Hot);
+    let deleted = source
+        .store()
+        .dump("Author")
+        .into_iter()
+        .find(|it| it.tenant == "t03");
+    source
+        .store()
+        .put("Author", "t03", deleted.unwrap().id, None);
+    source.run(words).with(0);
+    source.assert_equal("Author", "Copy");
+}
+
+#[test]
+fn replicas_of_inactive_tenants_get_every_object() {
+    let source = library(Store::cluster(3), 3);
+    let (most, archive) = (watch(&source), archive(&source, "Author"));
+    source.store().set_deaf(3, true);
+    let store = source.store().clone();
+    source.at_request(3, BATCH, move || store.set_deaf(3, false));
+    source
+        .run(&format!("col restore {archive} --name Copy"))
+        .with(0);
+    assert_eq!(source.store().replica(3).count("Copy"), 60);
+    assert!(most() <= FEW, "{}", most());
+}
+
+#[test]
+fn an_interrupted_merge_never_deactivates_a_tenant_of_applications() {
+    let source = library(Store::new(), 1);
+    let restore = format!("col restore {}", archive(&source, "Author"));
+    let merge = format!("{restore} --merge --force --verify");
+    for way in ["--resume", "--restart", "cancel"] {
+        let target = World::new(Settings::default());
+        target.run(&format!("{restore} --tenant t03")).with(0);
+        let (store, most) = (target.store(), watch(&target));
+        store.set_activity("Author", "t03", Activity::Hot);
+        target.run_killed(&merge, 3, BATCH, Moment::After);
+        if way == "cancel" {
+            let job = target.unfinished().unwrap();
+            target.run(&format!("jobs cancel {job}")).with(0);
+        } else {
+            target.run(&format!("{merge} {way}")).with(0);
+            assert!(store.dump("Author") == source.store().dump("Author"));
+        }
+        assert_eq!(store.tenants("Author")["t03"], Activity::Hot);
+        // A new job cannot tell whether applications use what the earlier one has left active.
+        if way != "--restart" {
+            assert_eq!(active(store, "Author"), 2);
+            assert!(most() <= FEW, "{}", most());
+        }
+    }
+}
+
+#[test]
+fn shares_deactivate_the_tenants_that_they_have_filled() {
+    let source = library(Store::new(), 1);
+    let backup = "col backup Author -o b --format jsonl --activate-tenants --batch-size 5";
+    let archive = source.path().join(source.run(backup).with(0).path());
+    let words = format!("col restore {} --verify", archive.display());
+    let site = Site::of(World::new(Settings::default()));
+    let most = watch(&site.world);
+    for index in 0..2 {
+        site.run(&task(&words, index, 2)).with(0);
+    }
+    site.run(FINISH).with(0);
+    assert_same(&source, &site.world, &["Author"]);
+    assert!(most() <= FEW + 3, "{}", most());
+}
