@@ -228,6 +228,19 @@ pub struct VectorSettings {
     pub vectorizers: Vec<String>,
 }
 
+/// The vectors that are the mean of the vectors that an object refers to.
+#[derive(Debug, Default)]
+pub(crate) struct Centroids {
+    /// Their names; empty for the unnamed one.
+    pub vectors: BTreeSet<String>,
+    /// The properties with these references.
+    pub properties: BTreeSet<String>,
+}
+
+impl Centroids {
+    pub const MODULE: &str = "ref2vec-centroid";
+}
+
 impl Definition {
     /// Parses a definition, which must be a JSON object with a `class`.
     pub fn parse(text: String) -> Result<Self> {
@@ -323,6 +336,36 @@ impl Definition {
         }
         found.retain(|(_, module)| module != "none" && !module.is_empty());
         Ok(found)
+    }
+
+    /// What the module `ref2vec-centroid` computes.
+    pub(crate) fn centroids(&self) -> Result<Centroids> {
+        let (value, mut found) = (self.value()?, Centroids::default());
+        let all = self.vectorizers()?.into_iter();
+        for (vector, module) in all.filter(|(_, module)| module == Centroids::MODULE) {
+            let modules = match vector.as_str() {
+                "" => &value["moduleConfig"],
+                name => &value["vectorConfig"][name]["vectorizer"],
+            };
+            let names = modules[module]["referenceProperties"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            found
+                .properties
+                .extend(names.filter_map(|it| Some(it.as_str()?.to_owned())));
+            found.vectors.insert(vector);
+        }
+        Ok(found)
+    }
+
+    /// The names of the vectors that modules compute; empty for the unnamed one.
+    pub(crate) fn computed_vectors(&self) -> Result<BTreeSet<String>> {
+        Ok(self
+            .vectorizers()?
+            .into_iter()
+            .map(|(name, _)| name)
+            .collect())
     }
 
     /// The vector settings.

@@ -14,7 +14,7 @@ use super::canonical::{Hint, Names, write_bytes, write_canonical};
 use super::tally::{Digest, Tallies, place_of};
 use crate::error::{Error, Kind, Result};
 use crate::job::VectorTally;
-use crate::model::{Definition, Key, Renames, Times};
+use crate::model::{Centroids, Definition, Key, Renames, Times};
 use crate::pipe::decode_vector;
 use crate::pipe::{Vector, Visit};
 
@@ -25,6 +25,7 @@ pub struct Shape {
     hints: HashMap<String, Hint>,
     /// The only vector of a collection without an unnamed one. The server stores an unnamed vector under this name.
     sole_vector: Option<String>,
+    pub(crate) centroids: Centroids,
 }
 
 impl Shape {
@@ -42,6 +43,7 @@ impl Shape {
             names: Names { own, others },
             hints,
             sole_vector: None,
+            centroids: definition.centroids()?,
         }))
     }
 
@@ -54,6 +56,11 @@ impl Shape {
             shape.sole_vector = vectors.named.into_iter().next().filter(|_| is_sole);
         }
         Ok(shape)
+    }
+
+    /// The name under which the server stores a vector; empty for the unnamed one.
+    pub(crate) fn vector_name<'a>(&'a self, name: Option<&'a str>) -> &'a str {
+        name.or(self.sole_vector.as_deref()).unwrap_or_default()
     }
 
     pub(super) fn hint(&self, property: &str) -> &Hint {

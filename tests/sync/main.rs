@@ -1,5 +1,6 @@
 //! `col copy --sync`: the standby equals its source after every run, and no write of another program is ever lost.
 
+mod computed;
 mod crashes;
 mod histories;
 mod sites;

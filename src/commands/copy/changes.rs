@@ -170,6 +170,21 @@ pub(super) fn written_shape(target: &Definition, renames: &Renames) -> Result<Ar
     Shape::stored(&with_names(target, &renames.reversed())?, renames.clone())
 }
 
+/// The vectors that a target with this definition may compute.
+pub(super) fn computed_vectors(
+    request: &CopyOptions,
+    target: &Definition,
+) -> Result<BTreeSet<String>> {
+    if request.revectorize {
+        target.computed_vectors()
+    } else {
+        Ok(BTreeSet::new())
+    }
+}
+
+/// The reason for an object that `--verify` has read back.
+pub(super) const ALTERED: &str = "the target has stored other contents than were written";
+
 /// A comparison of source and target.
 pub(super) struct Comparison {
     pub policy: Policy,
@@ -181,6 +196,8 @@ pub(super) struct Comparison {
     pub rejected: BTreeSet<Key>,
     /// Properties that are not copied.
     pub hidden: BTreeSet<String>,
+    /// Vectors that the target computes where the source has none.
+    pub computed: BTreeSet<String>,
     /// The versions that the target has; other objects are compared by their contents. `None` compares those that were
     /// updated since the start of the copy.
     pub copied: Option<Arc<Versions>>,
@@ -218,6 +235,7 @@ impl Comparison {
             began: 0,
             rejected: BTreeSet::new(),
             hidden,
+            computed: computed_vectors(request, made)?,
             copied: None,
             is_filtered: !selection.filters.is_empty(),
         })
@@ -327,7 +345,7 @@ impl Comparison {
                 found.equal.push((key.clone(), i64::MAX));
                 continue;
             };
-            if theirs.get(key).is_some_and(|theirs| theirs.equals(content)) {
+            if theirs.get(key).is_some_and(|theirs| content.equals(theirs)) {
                 found.equal.push((key.clone(), content.times.updated));
             } else {
                 found.changed.push((key.clone(), Change::Changed));
@@ -351,8 +369,30 @@ impl Comparison {
     async fn contents(&self, end: &End, keys: &[Key]) -> Result<Contents> {
         let read = || end.objects.these(keys);
         let page = self.policy.run("compare changed objects", read).await?;
-        let contents = ContentHasher::without(end.shape.clone(), self.hidden.clone());
-        contents.of(&*page.objects)
+        self.hasher(end).of(&*page.objects)
+    }
+
+    fn hasher(&self, end: &End) -> ContentHasher {
+        ContentHasher {
+            computed: self.computed.clone(),
+            ..ContentHasher::without(end.shape.clone(), self.hidden.clone())
+        }
+    }
+
+    /// Those of the `written` objects of a page that the target has stored with other contents. The keys must be sorted.
+    pub async fn altered(
+        &self,
+        page: &Page,
+        written: &[Key],
+        may_expire: bool,
+    ) -> Result<Vec<Key>> {
+        let ours = self.hasher(&self.source).of(&*page.objects)?;
+        let theirs = self.contents(&self.target, written).await?;
+        let is_altered = |key: &&Key| match (ours.get(key), theirs.get(key)) {
+            (Some(ours), Some(theirs)) => !ours.equals(theirs),
+            _ => !may_expire,
+        };
+        Ok(written.iter().filter(is_altered).cloned().collect())
     }
 }
 

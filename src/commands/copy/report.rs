@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::commands::copy::changes::Changes;
+use crate::commands::copy::changes::{ALTERED, Changes};
 use crate::commands::copy::expiry::restart_of_lifetimes;
 use crate::commands::copy::facts::{MemberFacts, Synced};
 use crate::commands::copy::member::Member;
@@ -32,10 +32,13 @@ pub(super) struct Judged {
 
 impl Member<'_> {
     pub(super) fn judge(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
-        let (summary, rejects) = match &facts.synced {
+        let (mut summary, rejects) = match &facts.synced {
             Some(done) => (self.summarise_sync(job, done)?, done.rejects.clone()),
             None => self.judge_copy(job, facts)?,
         };
+        if rejects.iter().any(|it| it.reason == ALTERED) {
+            summary.verdict = summary.verdict.max(Verdict::Different);
+        }
         let tally = summary.tally;
         let digests = facts
             .verification()

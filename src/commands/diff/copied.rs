@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::end::Seen;
 use super::live::{KEPT, NAMED, is_new, of_target};
-use super::merge::{Judge, Judgement};
+use super::merge::{Computed, Judge, Judgement};
 use super::{Wanted, compare};
 use crate::archive::Selection;
 use crate::commands::diff::report::{Change, Comparison};
@@ -49,14 +49,6 @@ pub(in crate::commands) async fn verify_copy(
     session: &Session,
     mut part: CopiedPart<'_>,
 ) -> Result<Comparison> {
-    let judge = Copied {
-        rejected: part.rejected,
-        merged: part.merged,
-        keeps: part.keeps,
-        began: part.began,
-        cut_over: part.cut_over,
-        is_filtered: !part.selection.filters.is_empty(),
-    };
     // The second end is the one whose times are judged.
     let one = Seen::of_collection(session, part.target, part.target_name).await;
     let mut one = one.map_err(of_target)?;
@@ -70,6 +62,20 @@ pub(in crate::commands) async fn verify_copy(
     }
     // The objects are compared as the target has stored them.
     two.definition = with_names(&one.definition, &part.renames.reversed())?;
+    let has_no_rejects = part.rejected.is_empty();
+    let judge = Copied {
+        rejected: part.rejected,
+        merged: part.merged,
+        keeps: part.keeps,
+        computed: Computed {
+            names: one.definition.computed_vectors()?,
+            is_target_first: true,
+        },
+        began: part.began,
+        // With rejected objects, the ends were never equal, and no application has moved.
+        cut_over: part.cut_over.filter(|_| has_no_rejects),
+        is_filtered: !part.selection.filters.is_empty(),
+    };
     let wanted = Wanted {
         limit: NAMED,
         skip_inactive: true,
@@ -87,6 +93,7 @@ pub(in crate::commands) async fn verify_copy(
 }
 
 struct Copied {
+    computed: Computed,
     rejected: BTreeSet<Key>,
     merged: bool,
     keeps: bool,
@@ -98,6 +105,10 @@ struct Copied {
 const SINCE_CUT_OVER: &str = "objects that applications have changed since the cut-over";
 
 impl Judge for Copied {
+    fn computed(&self) -> Option<&Computed> {
+        Some(&self.computed)
+    }
+
     /// After a cut-over, both ends had the same ids. Objects with different contents are explained only if one of them is
     /// newer.
     fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {

@@ -9,7 +9,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::end::{End, Seen};
-use super::merge::{Judge, Judgement};
+use super::merge::{Computed, Judge, Judgement};
 use super::{DiffRequest, Everything, Wanted, compare};
 use crate::archive::{Archive, Selection};
 use crate::commands::backups::reading::ArchivesInUse;
@@ -138,6 +138,10 @@ pub(in crate::commands) async fn verify_restore_activating(
         rejected: std::mem::take(&mut part.rejected),
         merged: part.merged,
         keeps: part.keeps,
+        computed: Computed {
+            names: part.definition.computed_vectors()?,
+            is_target_first: false,
+        },
     };
     compare_restored(session, part, &judge, to_activate).await
 }
@@ -261,12 +265,17 @@ impl Judge for SinceBackup {
 pub(super) const KEPT: &str = "existing objects that differ and were kept because of --on-conflict";
 
 struct Restored {
+    computed: Computed,
     rejected: BTreeSet<Key>,
     merged: bool,
     keeps: bool,
 }
 
 impl Judge for Restored {
+    fn computed(&self) -> Option<&Computed> {
+        Some(&self.computed)
+    }
+
     fn judge(&self, change: Change, key: &Key, _: Option<Times>) -> Judgement {
         match change {
             Change::Extra if self.merged => Judgement::Ignored,
@@ -389,6 +398,7 @@ mod tests {
             rejected: BTreeSet::from([Key::of(ObjectId::from_u128(9))]),
             merged,
             keeps: false,
+            computed: Computed::default(),
         };
         for (merged, change, id, expected) in [
             (false, Change::Missing, 1, "differs"),

@@ -34,6 +34,31 @@ pub(super) trait Judge: Sync {
     fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
         self.judge(change, key, times[1])
     }
+
+    /// Vectors that only one end needs to have.
+    fn computed(&self) -> Option<&Computed> {
+        None
+    }
+}
+
+/// The vectors that the modules of a target compute for objects that arrive without them.
+#[derive(Default)]
+pub(super) struct Computed {
+    /// Empty for the unnamed one.
+    pub names: BTreeSet<String>,
+    pub is_target_first: bool,
+}
+
+impl Computed {
+    const WHY: &str = "objects with a vector that the server has computed";
+
+    fn explains(&self, part: &Part) -> bool {
+        let Part::VectorForm { name, one, two } = part else {
+            return false;
+        };
+        let original = if self.is_target_first { two } else { one };
+        original.is_none() && self.names.contains(name.as_deref().unwrap_or_default())
+    }
 }
 
 /// One end of the merge.
@@ -147,6 +172,8 @@ pub(super) struct Merge<'a> {
     pub shown: Vec<Difference>,
     /// Objects on the current pages whose differing parts are not yet known, with their index in `shown`.
     pending: BTreeMap<Key, usize>,
+    /// Objects on the current pages that may differ only in computed vectors, with their times.
+    undecided: BTreeMap<Key, [Option<Times>; 2]>,
 }
 
 impl<'a> Merge<'a> {
@@ -160,6 +187,7 @@ impl<'a> Merge<'a> {
             counts: Counts::default(),
             shown: Vec::new(),
             pending: BTreeMap::new(),
+            undecided: BTreeMap::new(),
         }
     }
 
@@ -174,6 +202,7 @@ impl<'a> Merge<'a> {
             self.compare(key, pair);
             if is_page_over {
                 // The page is dropped with the next object.
+                self.decide()?;
                 self.explain()?;
                 let (one, two) = self.sides.streams();
                 let read = [one.tallies.count(), two.tallies.count()];
@@ -202,7 +231,44 @@ impl<'a> Merge<'a> {
             Pair::Both(one, two) if one.hash == two.hash => return,
             Pair::Both(one, two) => (Change::Different, [Some(one.times), Some(two.times)]),
         };
-        self.note(change, key, times);
+        if change == Change::Different
+            && self.judge.computed().is_some_and(|it| !it.names.is_empty())
+        {
+            self.undecided.insert(key, times);
+        } else {
+            self.note(change, key, times);
+        }
+    }
+
+    /// Judges the undecided objects, which are on the current pages.
+    fn decide(&mut self) -> Result<()> {
+        let undecided = std::mem::take(&mut self.undecided);
+        let Some(computed) = self.judge.computed().filter(|_| !undecided.is_empty()) else {
+            return Ok(());
+        };
+        let parts = self.differing_parts(&undecided.keys().cloned().collect())?;
+        let are_computed =
+            |parts: &Vec<Part>| !parts.is_empty() && parts.iter().all(|it| computed.explains(it));
+        for (key, times) in undecided {
+            if parts.get(&key).is_some_and(are_computed) {
+                *self.counts.explained.entry(Computed::WHY).or_default() += 1;
+            } else {
+                self.note(Change::Different, key, times);
+            }
+        }
+        Ok(())
+    }
+
+    /// The selected parts in which objects of the current pages differ.
+    fn differing_parts(&mut self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, Vec<Part>>> {
+        let (one, two) = self.sides.streams();
+        let (ones, mut twos) = (one.contents(wanted)?, two.contents(wanted)?);
+        let compared = ones.into_iter().map(|(key, one)| {
+            let mut parts = one.parts_that_differ(&twos.remove(&key).unwrap_or_default());
+            parts.retain(|part| is_selected(part, &self.selection));
+            (key, parts)
+        });
+        Ok(compared.collect())
     }
 
     fn note(&mut self, change: Change, key: Key, times: [Option<Times>; 2]) {
@@ -237,12 +303,7 @@ impl<'a> Merge<'a> {
             return Ok(());
         }
         let wanted: BTreeSet<Key> = self.pending.keys().cloned().collect();
-        let (one, two) = self.sides.streams();
-        let (ones, mut twos) = (one.contents(&wanted)?, two.contents(&wanted)?);
-        for (key, one) in ones {
-            let two = twos.remove(&key).unwrap_or_default();
-            let mut differing = one.parts_that_differ(&two);
-            differing.retain(|part| is_selected(part, &self.selection));
+        for (key, mut differing) in self.differing_parts(&wanted)? {
             let place = self.pending.get(&key).copied().unwrap_or(usize::MAX);
             if let Some(Difference::Object {
                 parts, part_count, ..

@@ -11,10 +11,12 @@ use crate::pipe::{Vector, Visit, Walk};
 /// The content of an object. The default differs from that of any object.
 #[derive(Default)]
 pub(in crate::commands) struct Content {
-    /// The hash of everything except `references`.
+    /// The hash of everything except `references` and `computed`.
     hash: [u8; 32],
     /// The hash of each list of references, with the name of its property.
     references: BTreeSet<[u8; 32]>,
+    /// The hash of each vector that the target may compute.
+    computed: BTreeSet<[u8; 32]>,
     pub times: Times,
 }
 
@@ -22,30 +24,34 @@ pub(in crate::commands) struct Content {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum Match {
     Equal,
-    /// Some properties with references are absent, and the rest is equal. Objects are like this between the two passes.
+    /// Some properties with references or their centroids are absent, and the rest is equal. Objects are like this between the two passes.
     LacksReferences,
     Different,
 }
 
 impl Content {
-    /// Compares an existing object with this one. Times do not count.
+    /// Compares an existing object with this one. Times do not count, nor do computed vectors that this one lacks.
     pub fn compare(&self, existing: &Content) -> Match {
         if self.hash != existing.hash || !existing.references.is_subset(&self.references) {
             return Match::Different;
         }
-        match existing.references.len() == self.references.len() {
-            true => Match::Equal,
-            false => Match::LacksReferences,
+        let has_vectors = self.computed.is_subset(&existing.computed);
+        if has_vectors && existing.references.len() == self.references.len() {
+            Match::Equal
+        } else if has_vectors || existing.computed.is_subset(&self.computed) {
+            Match::LacksReferences
+        } else {
+            Match::Different
         }
     }
 
-    /// A short hash of everything except the references, which is never the smallest or the largest number.
+    /// A short hash of everything except references and computed vectors, which is never the smallest or the largest number.
     pub fn fingerprint(&self) -> i64 {
         let first = self.hash.first_chunk().copied().unwrap_or_default();
         i64::from_le_bytes(first) >> 1
     }
 
-    /// True if only the times may differ.
+    /// True if `other`, which the target has, needs no write.
     pub fn equals(&self, other: &Content) -> bool {
         self.compare(other) == Match::Equal
     }
@@ -66,6 +72,8 @@ pub(in crate::commands) struct ContentHasher {
     pub hidden_vectors: BTreeSet<String>,
     /// Properties that the second pass writes. Each is hashed separately.
     pub references: BTreeSet<String>,
+    /// Vectors that the target may compute, besides centroids. Each is hashed separately.
+    pub computed: BTreeSet<String>,
 }
 
 impl ContentHasher {
@@ -76,6 +84,7 @@ impl ContentHasher {
             hidden,
             hidden_vectors: BTreeSet::new(),
             references: BTreeSet::new(),
+            computed: BTreeSet::new(),
         }
     }
 
@@ -135,10 +144,20 @@ impl Visit for Hasher<'_> {
     }
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        match self.of.hidden_vectors.contains(name.unwrap_or_default()) {
-            true => Ok(()),
-            false => self.digester.vector(name, vector),
+        if self.of.hidden_vectors.contains(name.unwrap_or_default()) {
+            return Ok(());
         }
+        let stored = self.of.shape.vector_name(name);
+        let is_computed =
+            self.of.computed.contains(stored) || self.of.shape.centroids.vectors.contains(stored);
+        let Some((key, content)) = self.object.as_mut().filter(|_| is_computed) else {
+            return self.digester.vector(name, vector);
+        };
+        self.list_digester.object(key, content.times)?;
+        self.list_digester.vector(name, vector)?;
+        self.list_digester.end()?;
+        content.computed.insert(self.list_digester.last());
+        Ok(())
     }
 
     fn end(&mut self) -> Result<()> {

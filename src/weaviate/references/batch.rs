@@ -23,11 +23,21 @@ pub(super) enum State {
     Settled,
 }
 
+/// How far the server is with the centroids of an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Computation {
+    Due,
+    /// It was requested, with an unknown outcome.
+    InDoubt,
+    Done,
+}
+
 /// An object with references.
 #[derive(Debug)]
 pub(super) struct Object {
     pub links: Links,
     pub state: State,
+    pub centroids: Computation,
     pub suspicion: Suspicion,
     /// How many times the references differed when they were read back.
     differences: u32,
@@ -41,6 +51,7 @@ impl Object {
                 false => State::New,
             },
             links,
+            centroids: Computation::Due,
             suspicion: Suspicion::default(),
             differences: 0,
         }
@@ -121,7 +132,9 @@ impl ReferenceBatch {
             State::Unseen | State::New => 0,
             State::Replacing(next) => next,
             State::Unproven => object.links.lists.len(),
-            State::Settled => object.links.lists.len() + 1,
+            State::Settled => {
+                object.links.lists.len() + 1 + usize::from(object.centroids == Computation::Done)
+            }
         });
         steps.sum()
     }

@@ -79,6 +79,24 @@ impl Client {
         self.answer("remove references", &reply, StatusCode::NO_CONTENT)
     }
 
+    /// Replaces a whole object.
+    pub(super) async fn replace_object(
+        &self,
+        name: &CollectionName,
+        key: &Key,
+        object: Vec<u8>,
+    ) -> Result<Answer> {
+        let (doing, path) = ("replace an object", path(name, key, ""));
+        let reply = self
+            .send(Method::PUT, &path, Some(object.into()), Patience::Write)
+            .await?;
+        if reply.status.is_success() {
+            // After a panic the reply is empty.
+            self.parse::<serde::de::IgnoredAny>(doing, &reply)?;
+        }
+        self.answer(doing, &reply, StatusCode::OK)
+    }
+
     fn answer(&self, doing: &str, reply: &Reply, done: StatusCode) -> Result<Answer> {
         let words = reply.words();
         match reply.status {

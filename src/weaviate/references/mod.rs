@@ -7,6 +7,7 @@
 
 mod batch;
 mod calls;
+mod centroids;
 mod definition;
 mod links;
 mod read_back;

@@ -14,12 +14,12 @@ use std::time::Instant;
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::Lane;
-use crate::model::{CollectionName, Definition, Renames};
+use crate::model::{Centroids, CollectionName, Definition, Renames};
 use crate::pipe::{Appetite, Applied, Page, Portion, Sink};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::references::batch::{Object, ReferenceBatch, State};
+use crate::weaviate::references::batch::{Computation, Object, ReferenceBatch, State};
 use crate::weaviate::references::calls::Answer;
 use crate::weaviate::references::links::{Gatherer, Links, ReferenceProperties};
 
@@ -37,6 +37,7 @@ pub struct ReferenceSink {
     pub(super) client: Arc<Client>,
     pub(super) name: CollectionName,
     pub(super) properties: ReferenceProperties,
+    centroids: Centroids,
     renames: Renames,
     identity: Arc<dyn Recognise>,
     are_new: bool,
@@ -65,6 +66,7 @@ impl ReferenceSink {
             client,
             name: definition.name()?,
             properties: ReferenceProperties::of(definition)?,
+            centroids: definition.centroids()?,
             renames,
             identity,
             are_new: false,
@@ -122,6 +124,47 @@ impl ReferenceSink {
             self.replace_all(batch).await?;
             self.read_back(&mut batch.objects).await?;
         }
+        for object in &mut batch.objects {
+            self.compute_centroids(object, batch.is_repeated || self.is_resumed)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Gives an object with complete references the vectors that depend on them.
+    async fn compute_centroids(&self, object: &mut Object, may_be_repeated: bool) -> Result<()> {
+        let mut lists = object.links.lists.iter();
+        let has_some = lists
+            .any(|it| !it.targets.is_empty() && self.centroids.properties.contains(&*it.property));
+        if !has_some || object.centroids == Computation::Done || !object.links.faults.is_empty() {
+            return Ok(());
+        }
+        let is_in_doubt = may_be_repeated || object.centroids == Computation::InDoubt;
+        (object.state, object.centroids) = (State::Replacing(0), Computation::InDoubt);
+        let computed =
+            self.client
+                .compute_centroids(&self.name, &object.links, &self.centroids, is_in_doubt);
+        let answer = match computed.await {
+            Err(error) if object.suspicion.grows_certain(&error) => {
+                Answer::Refused(error.message().to_owned())
+            }
+            answer => answer?,
+        };
+        let why = match answer {
+            Answer::Done => {
+                (object.state, object.centroids) = (State::Settled, Computation::Done);
+                return Ok(());
+            }
+            Answer::Missing => "it was deleted".to_owned(),
+            Answer::Dangling => "it refers to a missing object".to_owned(),
+            Answer::Refused(words) => words,
+        };
+        if is_in_doubt {
+            self.replace_lists(object).await?;
+        }
+        object.give_up(format!(
+            "the server cannot compute its centroid vector: {why}"
+        ));
         Ok(())
     }
 

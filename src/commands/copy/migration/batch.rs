@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::changes::{ALTERED, Comparison};
 use crate::commands::copy::member::{Definitions, Member};
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Lane};
@@ -17,13 +17,16 @@ pub(in crate::commands::copy) struct Copier {
     pub comparison: Comparison,
     objects: CollectionSink,
     references: Option<ReferenceSink>,
+    /// True to read back what is written. Later, a difference would look like a change by an application.
+    verifies: bool,
+    has_ttl: bool,
 }
 
 /// The outcome of a batch.
 pub(in crate::commands::copy) struct Copied {
     /// The objects that are complete in the target, with their update times in the source.
     pub written: Vec<(Key, i64)>,
-    /// The objects that the target refused.
+    /// The objects that the target refused or altered.
     pub refused: Vec<Reject>,
     /// The objects that were written without some of their references.
     pub unlinked: Vec<Reject>,
@@ -38,6 +41,8 @@ impl Copier {
             comparison,
             objects: member.object_sink(&now.source, &now.target)?,
             references: references.transpose()?,
+            verifies: member.request.verify || member.is_to_be_verified()?,
+            has_ttl: now.target.has_ttl()?,
         })
     }
 
@@ -55,13 +60,22 @@ impl Copier {
     pub async fn write(&self, member: &Member<'_>, page: Page) -> Result<Copied> {
         let policy = &self.comparison.policy;
         let mut written = page.times()?;
-        let refused = apply(policy, &self.objects, &page).await?;
+        let mut refused = apply(policy, &self.objects, &page).await?;
         let mut rejected: BTreeSet<&Key> = refused.iter().map(|it| &it.key).collect();
         let unlinked = match &self.references {
             Some(sink) => {
                 let stored = page.keys.iter().map(|key| !rejected.contains(key));
-                let objects = Arc::new(Masked(page.objects, PropertiesOf(stored.collect())));
-                apply(policy, sink, &Page { objects, ..page }).await?
+                let objects =
+                    Arc::new(Masked(page.objects.clone(), PropertiesOf(stored.collect())));
+                apply(
+                    policy,
+                    sink,
+                    &Page {
+                        objects,
+                        ..page.clone()
+                    },
+                )
+                .await?
             }
             None => Vec::new(),
         };
@@ -75,6 +89,16 @@ impl Copier {
             .await?;
         rejected.extend(unlinked.iter().map(|it| &it.key));
         written.retain(|(key, _)| !rejected.contains(key));
+        if self.verifies && !written.is_empty() {
+            let mut keys: Vec<Key> = written.iter().map(|(key, _)| key.clone()).collect();
+            keys.sort();
+            let altered = self.comparison.altered(&page, &keys, self.has_ttl).await?;
+            written.retain(|(key, _)| altered.binary_search(key).is_err());
+            refused.extend(altered.into_iter().map(|key| Reject {
+                key,
+                reason: ALTERED.to_owned(),
+            }));
+        }
         let written = written.into_iter().map(|(key, times)| (key, times.updated));
         Ok(Copied {
             written: written.collect(),

@@ -54,7 +54,16 @@ impl Rounds<'_> {
     /// Runs one round and returns the number of handled objects.
     pub async fn run(&mut self, writes_blocked: bool) -> Result<u64> {
         let began = Instant::now();
-        for member in &mut self.members {
+        // A centroid is computed from the vectors that the target has at that moment.
+        let mut ordered = Vec::from_iter(&mut self.members);
+        ordered.sort_by_cached_key(|it| {
+            it.member
+                .target
+                .definition
+                .centroids()
+                .is_ok_and(|it| !it.vectors.is_empty())
+        });
+        for member in ordered {
             member.pass(writes_blocked).await?;
         }
         // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.

@@ -24,7 +24,7 @@ use crate::count::{counted, some_of};
 use crate::engine::RateLimiter;
 use crate::error::{Reaction, Result};
 use crate::event::Event;
-use crate::model::{Key, Tenant};
+use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Page, Reject, Selection};
 use crate::sync::Mutex;
 use crate::weaviate::{Effect, TenantState, TenantStatus, version_numbers};
@@ -70,7 +70,18 @@ pub(super) async fn follow_objects(group: &[Follower<'_>]) -> Result<()> {
 }
 
 async fn follow_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
-    for follower in group {
+    // A centroid is computed from the vectors that the standby has at that moment.
+    let mut ordered = Vec::from_iter(group);
+    ordered.sort_by_key(|it| {
+        !it.copier
+            .comparison
+            .target
+            .shape
+            .centroids
+            .vectors
+            .is_empty()
+    });
+    for follower in ordered {
         follower.follow_window(window).await?;
     }
     // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
@@ -248,6 +259,13 @@ impl<'a> Follower<'a> {
         rejects.extend(self.write(page, &ours, &theirs).await?);
         let failed: BTreeMap<Key, String> =
             rejects.into_iter().map(|it| (it.key, it.reason)).collect();
+        // Without this, the next sync would trust the version that an earlier one has recorded.
+        if !failed.is_empty() {
+            standby
+                .record
+                .source
+                .set(&Vec::from_iter(failed.keys().cloned()), Version::Uncertain)?;
+        }
         // A replica that is down gets them from a later sync.
         if self.member.target.client.degraded().is_none() {
             let complete = ours.iter().filter(|(key, _)| !failed.contains_key(key));
@@ -288,13 +306,43 @@ impl<'a> Follower<'a> {
         Ok(page)
     }
 
+    /// Those of these objects whose centroids an interrupted sync may have left out of the index. The server would undo a
+    /// change of the vector alone, so they are written again.
+    fn centroids_in_doubt(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
+        let mut doubted = BTreeSet::new();
+        if self
+            .copier
+            .comparison
+            .target
+            .shape
+            .centroids
+            .vectors
+            .is_empty()
+        {
+            return Ok(doubted);
+        }
+        let keys = BTreeSet::from_iter(keys);
+        let before = keys.first().and_then(|first| {
+            let id = ObjectId::from_u128(first.id.to_u128().checked_sub(1)?);
+            Some(Key::of(id).in_tenant(&first.tenant))
+        });
+        let mut versions = self.standby.record.source.between(before, None);
+        for key in keys {
+            if versions.of(key)? == Some(Version::Uncertain) {
+                doubted.insert(key.clone());
+            }
+        }
+        Ok(doubted)
+    }
+
     /// Writes the objects of the page that differ, and records the versions that the standby gives them. Returns the
     /// rejected ones.
     async fn write(&self, page: Page, ours: &Contents, theirs: &Contents) -> Result<Vec<Reject>> {
         let target = &self.member.target;
         let (mut differing, mut equal, mut intents) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let doubted = self.centroids_in_doubt(&page.keys)?;
         for (key, content) in ours {
-            if theirs.get(key).is_none_or(|it| !it.equals(content)) {
+            if doubted.contains(key) || theirs.get(key).is_none_or(|it| !content.equals(it)) {
                 differing.insert(key.clone());
             } else if target.has_replicas() {
                 // An earlier sync may have ended before every replica had it.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::copy::changes::{Comparison, Contents, End};
+use crate::commands::copy::changes::{Comparison, Contents, End, computed_vectors};
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry;
 use crate::commands::copy::member::{Definitions, Member};
@@ -216,6 +216,23 @@ impl<'a> Standby<'a> {
 
     /// The contents of objects that were read at one end. Their references are kept apart, because they are written last.
     pub fn contents(&self, end: &End, page: &Page) -> Result<Contents> {
+        let computed = computed_vectors(self.request, &self.now.target)?;
+        ContentHasher {
+            computed,
+            ..self.hasher(end)?
+        }
+        .of(&*page.objects)
+    }
+
+    /// The intent for an object as earlier releases recorded it: with computed vectors.
+    async fn released_intent(&self, comparison: &Comparison, key: &Key) -> Result<Option<Version>> {
+        let read = || comparison.target.objects.these(std::slice::from_ref(key));
+        let page = comparison.policy.run("read the standby", read).await?;
+        let found = self.hasher(&comparison.target)?.of(&*page.objects)?;
+        Ok(found.get(key).map(|it| Version::Updated(it.fingerprint())))
+    }
+
+    fn hasher(&self, end: &End) -> Result<ContentHasher> {
         let names = self.now.source.reference_names()?;
         let hasher = if self.request.skip_references {
             ContentHasher::without(end.shape.clone(), names)
@@ -225,7 +242,7 @@ impl<'a> Standby<'a> {
                 ..ContentHasher::without(end.shape.clone(), BTreeSet::new())
             }
         };
-        hasher.of(&*page.objects)
+        Ok(hasher)
     }
 
     /// The contents of these objects in the standby. The keys must be sorted, and their tenants active or missing.
@@ -252,7 +269,12 @@ impl<'a> Standby<'a> {
                 continue;
             }
             let is_own = match content {
-                Some(content) => expected.intent == Some(Version::Updated(content.fingerprint())),
+                Some(content) => {
+                    expected.intent == Some(Version::Updated(content.fingerprint()))
+                        || self.request.revectorize
+                            && expected.intent.is_some()
+                            && expected.intent == self.released_intent(comparison, key).await?
+                }
                 None => expected.intent == Some(Version::Uncertain) || expires,
             };
             if !is_own {
