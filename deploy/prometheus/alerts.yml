@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Adapt the times to your schedule.
-# No rule aggregates over machines or metrics files, so a backup of staging cannot hide that of production.
+# No rule for backups aggregates over machines or metrics files, so a backup of staging cannot hide that of production.
 groups:
   - name: elysiactl
     rules:
@@ -41,6 +41,19 @@ groups:
         annotations:
           summary: "No drill of {{ $labels.collection }} has passed for {{ $value | humanizeDuration }}"
           description: "Read the output of the last `elysiactl backups drill`."
+
+      # A drill may fail before it has any metrics, so this rule starts from the backups. Remove it if you run no drills.
+      # With several servers, repeat it for each pair of metrics files: {kind="drill", file="production-drill"}.
+      - alert: WeaviateDrillNeverPassed
+        expr: |
+          time() - elysiactl_first_attempt_timestamp_seconds{kind="backup"} > 8 * 86400
+            unless on (collection) elysiactl_last_success_timestamp_seconds{kind="drill"}
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No drill of {{ $labels.collection }} has ever passed"
+          description: "Read the output of the last `elysiactl backups drill`, and check that it has --metrics-file."
 
       - alert: WeaviateStandbyBehind
         expr: time() - elysiactl_standby_synced_timestamp_seconds > 3600

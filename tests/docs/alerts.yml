@@ -64,3 +64,21 @@ tests:
         eval_time: 8d1h
         exp_samples:
           - { labels: '{collection="Article"}', value: 1 }
+
+  - name: a collection whose drill never passed has an alert, although another one passes
+    interval: 5m
+    input_series:
+      - series: elysiactl_first_attempt_timestamp_seconds{file="nightly",kind="backup",collection="Failing"}
+        values: 0x2400
+      - series: elysiactl_first_attempt_timestamp_seconds{file="nightly",kind="backup",collection="Article"}
+        values: 0x2400
+      - series: elysiactl_last_success_timestamp_seconds{file="weekly",kind="drill",collection="Article"}
+        values: 0+300x2400
+    promql_expr_test:
+      - expr: ALERTS{alertname="WeaviateDrillNeverPassed"}
+        eval_time: 7d12h
+        exp_samples: []
+      - expr: count by (collection) (ALERTS{alertname="WeaviateDrillNeverPassed",alertstate="firing"})
+        eval_time: 8d1h
+        exp_samples:
+          - { labels: '{collection="Failing"}', value: 1 }

@@ -12,7 +12,7 @@ spec:
       # 20 hours. Without a deadline, one pod that stays pending would block all later nights.
       activeDeadlineSeconds: 72000
       backoffLimit: 3
-      # 4, 5, 137 and 143: interrupted, or the server was unreachable. The next pod continues. All other codes are final.
+      # 4, 5, 137, 143 and 255 (a reboot of the node): interrupted, or the server was unreachable. The next pod continues. All other codes are final.
       podFailurePolicy:
         rules:
           - action: Ignore
@@ -23,7 +23,7 @@ spec:
             onExitCodes:
               containerName: elysiactl
               operator: NotIn
-              values: [4, 5, 137, 143]
+              values: [4, 5, 137, 143, 255]
       template:
         spec:
           restartPolicy: Never
@@ -37,6 +37,8 @@ spec:
             runAsUser: 12345
             runAsGroup: 12345
             fsGroup: 12345
+            # Otherwise each mount makes the job folders writable for the group, and `jobs resume` distrusts them.
+            fsGroupChangePolicy: OnRootMismatch
             seccompProfile:
               type: RuntimeDefault
           containers:

@@ -12,7 +12,7 @@ spec:
       # 20 hours. Without a deadline, one pod that stays pending would block all later drills.
       activeDeadlineSeconds: 72000
       backoffLimit: 3
-      # 4, 5, 137 and 143: interrupted, or the server was unreachable. The next pod starts over. All other codes are final.
+      # 4, 5, 137, 143 and 255 (a reboot of the node): interrupted, or the server was unreachable. The next pod starts over. All other codes are final.
       podFailurePolicy:
         rules:
           - action: Ignore
@@ -23,7 +23,7 @@ spec:
             onExitCodes:
               containerName: elysiactl
               operator: NotIn
-              values: [4, 5, 137, 143]
+              values: [4, 5, 137, 143, 255]
       template:
         spec:
           restartPolicy: Never

@@ -7,7 +7,7 @@ spec:
   backoffLimit: 3
   # 20 hours for the shares, and 20 for this step.
   activeDeadlineSeconds: 144000
-  # 4, 137 and 143: interrupted. The next pod continues. All other codes are final; 5 usually means that shares are missing.
+  # 4, 137, 143 and 255 (a reboot of the node): interrupted. The next pod continues. All other codes are final; 5 usually means that shares are missing.
   podFailurePolicy:
     rules:
       - action: Ignore
@@ -18,7 +18,7 @@ spec:
         onExitCodes:
           containerName: elysiactl
           operator: NotIn
-          values: [4, 137, 143]
+          values: [4, 137, 143, 255]
   template:
     spec:
       serviceAccountName: weaviate-finish

@@ -10,7 +10,7 @@ spec:
   backoffLimitPerIndex: 3
   # 20 hours. Without a deadline, the last step would wait forever for a pod that stays pending.
   activeDeadlineSeconds: 72000
-  # 4, 5, 137 and 143: interrupted, or the server was unreachable. The next pod continues. All other codes are final for the share.
+  # 4, 5, 137, 143 and 255 (a reboot of the node): interrupted, or the server was unreachable. The next pod continues. All other codes are final for the share.
   podFailurePolicy:
     rules:
       - action: Ignore
@@ -21,7 +21,7 @@ spec:
         onExitCodes:
           containerName: elysiactl
           operator: NotIn
-          values: [4, 5, 137, 143]
+          values: [4, 5, 137, 143, 255]
   template:
     spec:
       automountServiceAccountToken: false
