@@ -19,6 +19,7 @@ mod facts;
 mod fuzz_tests;
 mod health;
 mod identity;
+mod indexes;
 mod jobs;
 mod key_merge;
 mod lookup;

@@ -1,6 +1,6 @@
 //! The folder of one job, protected by its lock: `lock`, `journal/`, `state.json`, `request.json`,
 //! `identity.json`, `obligations.json`, `definition.json`, `rejects.jsonl`, `retried.jsonl`, `report.json`, `verification.json`,
-//! `progress.json`.
+//! `progress.json`, `doubts-COLLECTION`.
 //!
 //! Every write except [`Rejects::append`] is durable on return. Data that exists nowhere else is stored in plain
 //! files, not in the journal, because a journal may lose its last commits without an error. Examples are the
@@ -18,6 +18,8 @@ use crate::journal::store::record::{FirstRelease, damaged};
 use crate::journal::store::{file_store, sled_store};
 use crate::journal::{durable, obligation, space, stamp};
 use crate::sync::Mutex;
+
+const DOUBTS: &str = "doubts-";
 
 /// The folder of a job that this process has locked. Dropping it releases the lock.
 #[derive(Debug)]
@@ -251,6 +253,17 @@ impl JobFolder {
     /// The content of `verification.json`, if it was written.
     pub fn verification(&self) -> Result<Option<String>> {
         self.text("verification.json")
+    }
+
+    /// Writes what is in doubt about the objects of a collection.
+    pub(crate) fn save_doubts(&self, collection: &str, bytes: &[u8]) -> Result<()> {
+        self.save(&format!("{DOUBTS}{collection}"), bytes)
+    }
+
+    /// What [`JobFolder::save_doubts`] has written; empty if it was not called.
+    pub(crate) fn doubts(&self, collection: &str) -> Result<Vec<u8>> {
+        let bytes = durable::read(&self.file(&format!("{DOUBTS}{collection}")))?;
+        Ok(bytes.unwrap_or_default())
     }
 
     /// The content of a file that [`JobFolder::save`] has written.

@@ -12,6 +12,7 @@ use crate::weaviate::checks::replicas::Shard;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
+use crate::weaviate::replicas::options::Level;
 
 /// The server's information about itself.
 #[derive(Clone, Debug, Deserialize)]
@@ -311,8 +312,19 @@ impl Client {
     /// Stores a batch and returns the reply, which the caller must evaluate. If the whole batch is refused, the error
     /// asks to split it.
     pub(in crate::weaviate) async fn store(&self, body: Bytes) -> Result<Bytes> {
+        self.store_at(None, body).await
+    }
+
+    /// The same at another level than the server's default.
+    pub(in crate::weaviate) async fn store_at(
+        &self,
+        level: Option<Level>,
+        body: Bytes,
+    ) -> Result<Bytes> {
+        let query = level.map(|it| format!("?consistency_level={}", it.name()));
+        let path = format!("batch/objects{}", query.unwrap_or_default());
         let reply = self
-            .send(Method::POST, "batch/objects", Some(body), Patience::Write)
+            .send(Method::POST, &path, Some(body), Patience::Write)
             .await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),

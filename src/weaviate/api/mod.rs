@@ -9,7 +9,6 @@ pub(super) mod capabilities;
 pub(super) mod count;
 pub(super) mod features;
 pub(super) mod incarnation;
-pub(super) mod nearest;
 pub(super) mod properties;
 pub(super) mod quantization;
 pub(super) mod schema;

@@ -39,13 +39,13 @@ impl Client {
 
     /// Deletes one object, whatever form of its id the index has. A missing object is not an error.
     pub async fn delete_object(&self, name: &CollectionName, key: &Key) -> Result<()> {
+        self.delete_at(&ObjectRequest::times(name, key).path(""))
+            .await
+    }
+
+    pub(in crate::weaviate) async fn delete_at(&self, path: &str) -> Result<()> {
         let reply = self
-            .send(
-                Method::DELETE,
-                &ObjectRequest::times(name, key).path(""),
-                None,
-                Patience::Write,
-            )
+            .send(Method::DELETE, path, None, Patience::Write)
             .await?;
         match reply.status {
             StatusCode::NO_CONTENT | StatusCode::NOT_FOUND => Ok(()),

@@ -65,7 +65,7 @@ impl Client {
             .with_hint(hint)
     }
 
-    async fn read_only_shards(&self, name: &CollectionName) -> Result<Vec<String>> {
+    pub(crate) async fn read_only_shards(&self, name: &CollectionName) -> Result<Vec<String>> {
         let shards = self.shard_states(name).await?.into_iter();
         let read_only = shards.filter(|shard| shard.status == ShardStatus::ReadOnly);
         Ok(read_only.map(|shard| shard.name).collect())

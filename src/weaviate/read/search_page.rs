@@ -65,18 +65,26 @@ impl PageRequest<'_> {
 
 /// Adds a filter to an encoded SearchRequest.
 pub(in crate::weaviate) fn with_ids(search: &[u8], keys: &[Key]) -> Bytes {
-    const CONTAINS_ANY: u64 = 12;
     let mut message = search.to_vec();
+    add_ids(&mut message, keys.iter().map(|key| key.id.to_string()));
+    message.into()
+}
+
+/// The same for ids in any spelling.
+pub(in crate::weaviate) fn add_ids(
+    message: &mut Vec<u8>,
+    ids: impl IntoIterator<Item: AsRef<str>>,
+) {
+    const CONTAINS_ANY: u64 = 12;
     message.add_message(40, |filter| {
         filter.add_number(1, CONTAINS_ANY);
         filter.add_message(9, |texts| {
-            for key in keys {
-                texts.add_bytes(1, key.id.to_string().as_bytes());
+            for id in ids {
+                texts.add_bytes(1, id.as_ref().as_bytes());
             }
         });
         filter.add_message(20, |target| target.add_bytes(1, b"_id"));
     });
-    message.into()
 }
 
 /// The first and last id of a page and its size, which determine where the next page starts.
@@ -173,6 +181,14 @@ impl FoundPage {
         const IS_CONSISTENT: u64 = 15;
         let mut fields = Fields::of(&self.message[self.objects[index].metadata.clone()]);
         fields.any(|field| matches!(field, Ok((IS_CONSISTENT, Wire::Varint(1)))))
+    }
+
+    /// The distance to the vector of the search; 0 unless it was requested.
+    pub fn distance(&self, index: usize) -> f32 {
+        const DISTANCE: u64 = 7;
+        let fields = Fields::of(&self.message[self.objects[index].metadata.clone()]);
+        let found = fields.flatten().find(|(field, _)| *field == DISTANCE);
+        found.map_or(0.0, |(_, value)| value.float())
     }
 
     /// Visits the properties of an object in the order of their names.

@@ -1,6 +1,7 @@
 //! A collection as the sink of a job.
 //!
-//! A batch replaces complete objects, so repeating it changes nothing except times. The result of each object is
+//! A batch replaces complete objects. After an unknown or failed outcome they are in doubt: they may be stored and not
+//! indexed, which a plain repetition would not change. The result of each object is
 //! evaluated. A batch that is refused as a whole is split until the object that causes it is found. Objects that gRPC
 //! refuses are sent over REST, which accepts some more values. Objects that are refused again are read back, because
 //! FAILED does not prove that they were not stored. The incarnation is checked regularly and after every lost
@@ -9,6 +10,7 @@
 mod batch;
 mod first;
 mod grpc_probe;
+mod repeat;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -25,11 +27,14 @@ use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::api::properties::PropertyRules;
 use crate::weaviate::grpc::Method;
 use crate::weaviate::http::client::Client;
+use crate::weaviate::index::mender::Mender;
+use crate::weaviate::wire::protobuf::Add;
 use crate::weaviate::write::outcomes::{Outcome, common_failure, of_grpc, of_rest, postponed};
 use crate::weaviate::write::request::{Language, Request, RequestWriter, Requirements};
 use batch::{Only, applied};
 use first::First;
 use grpc_probe::GrpcTarget;
+use repeat::Repeats;
 
 pub use batch::Batch;
 
@@ -55,6 +60,8 @@ pub struct CollectionSink {
     first: First,
     /// True if objects expire. gRPC does not return expired ones.
     has_ttl: bool,
+    /// `None` outside of a job, where nothing could record a nudge.
+    repeats: Option<Repeats>,
 }
 
 impl CollectionSink {
@@ -77,6 +84,7 @@ impl CollectionSink {
             buffers: Buffers::default(),
             portion: Mutex::default(),
             first: First::over(),
+            repeats: None,
         })
     }
 
@@ -85,6 +93,14 @@ impl CollectionSink {
     pub fn beginning_with(self, objects: u64) -> Self {
         CollectionSink {
             first: First::of(objects),
+            ..self
+        }
+    }
+
+    /// Repeats writes in doubt so that they are indexed. With `may_delete`, an object may be absent for a moment.
+    pub(crate) fn mending_with(self, mender: Arc<Mender>, may_delete: bool) -> Self {
+        CollectionSink {
+            repeats: Some(Repeats { mender, may_delete }),
             ..self
         }
     }
@@ -200,22 +216,35 @@ impl CollectionSink {
         before.is_some_and(|before| accepted > before)
     }
 
-    async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
-        let message = batch.request.part(&range);
-        let outcomes = match (batch.request.language(), self.client.grpc()) {
-            (Language::Grpc, Some(grpc)) => {
-                let reply = self
-                    .client
-                    .call(grpc, Method::BatchObjects, message)
-                    .await?;
-                of_grpc(&reply, range.len())?
-            }
-            _ => {
-                let reply = self.client.store(message).await?;
-                let keys: Vec<&Key> = batch.request.keys().collect();
-                of_rest(&reply, keys[range.clone()].iter().copied())?
-            }
+    /// Sends one request. With `at_all`, the server answers only when every replica has applied it.
+    async fn store(
+        &self,
+        request: &mut Request,
+        range: &Range<usize>,
+        at_all: bool,
+    ) -> Result<Vec<Outcome>> {
+        let mut message = request.part(range);
+        let level = self.client.level_of_all(&self.name).filter(|_| at_all);
+        let (Language::Grpc, Some(grpc)) = (request.language(), self.client.grpc()) else {
+            let reply = self.client.store_at(level, message).await?;
+            return of_rest(&reply, range.clone().map(|at| request.key(at)));
         };
+        if let Some(level) = level {
+            let mut with_level = message.to_vec();
+            with_level.add_number(2, level as u64);
+            message = with_level.into();
+        }
+        let reply = self.client.call(grpc, Method::BatchObjects, message);
+        of_grpc(&reply.await?, range.len())
+    }
+
+    async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
+        let displaced = self.displace(batch, &range).await?;
+        let outcomes = self.store(&mut batch.request, &range, false).await;
+        if outcomes.as_ref().is_err_and(Error::is_transient) {
+            batch.doubt_range(range.clone());
+        }
+        let outcomes = outcomes?;
         if let Some(reason) = common_failure(&outcomes) {
             let refused = Error::new(self.client.role().refused(), reason);
             return Err(refused.with_reaction(Reaction::Split));
@@ -227,15 +256,17 @@ impl CollectionSink {
         let postponed = postponed(&outcomes);
         if accepted < outcomes.len() && postponed.is_none() {
             // The server may also refuse an object because the class is not loaded yet.
-            self.client.expect_ready().await?;
+            let ready = self.client.expect_ready().await;
+            ready.inspect_err(|_| batch.doubt_range(range.clone()))?;
         }
         self.accepted.fetch_add(accepted as u64, Ordering::Relaxed);
-        for (index, outcome) in range.zip(outcomes) {
+        for (index, outcome) in range.clone().zip(outcomes) {
             batch.settled[index] = match outcome {
                 Outcome::Postponed(_) => None,
                 outcome => Some(outcome),
             };
         }
+        self.update_doubts(batch, range, &displaced)?;
         postponed.map_or(Ok(()), Err)
     }
 
@@ -294,6 +325,8 @@ impl CollectionSink {
         if wanted.is_empty() {
             return Ok(second);
         }
+        (second.pages, second.doubted) = (batch.pages.clone(), batch.doubted.clone());
+        second.refused = batch.rejected();
         for page in &batch.pages {
             self.write(&mut second, |writer| {
                 Masked(page.clone(), Only(wanted)).walk(writer)
@@ -340,13 +373,17 @@ impl Sink for CollectionSink {
     const PAGES_PER_LANE: usize = 8;
 
     fn begin(&self, lane: &Lane) -> Batch {
-        Batch::new(self.request(self.language()), lane.id, lane.seq)
+        Batch {
+            is_repeated: lane.intent.is_some(),
+            ..Batch::new(self.request(self.language()), lane.id, lane.seq)
+        }
     }
 
     fn append(&self, batch: &mut Batch, page: &Page) -> Result<Appetite> {
         self.write(batch, |writer| page.objects.walk(writer))?;
-        if self.language() == Language::Grpc {
-            batch.pages.push(page.objects.clone());
+        batch.pages.push(page.objects.clone());
+        if batch.is_repeated {
+            batch.doubt_range(0..batch.request.len());
         }
         batch.unreadable.extend_from_slice(&page.unreadable);
         // One page for each request, because larger requests only add latency.
@@ -374,6 +411,7 @@ impl Sink for CollectionSink {
         if self.identity.wants_written() {
             self.identity.wrote(batch.accepted()).await?;
         }
+        self.mend_the_rest(batch).await?;
         Ok(applied(batch, self.counts_tenants))
     }
 

@@ -14,9 +14,9 @@ use crate::commands::restore::drill::neighbours::{Distance, NEIGHBOURS, Search};
 use crate::commands::session::Session;
 use crate::commands::target::Target;
 use crate::error::Result;
-use crate::model::{Definition, Key, ObjectId, Times};
-use crate::pipe::{Budget, Source, Vector, Visit, decode_vector};
-use crate::weaviate::{Embedding, Nearest, index_distances};
+use crate::model::{Definition, Key, ObjectId};
+use crate::pipe::{Budget, Source};
+use crate::weaviate::{self, Embedding, Indexes, Points, Query};
 
 /// The number of searches for each vector.
 const SEARCHES: usize = 100;
@@ -101,7 +101,8 @@ pub(super) async fn measure(
 ) -> Result<Vec<Recall>> {
     let (collection, policy) = (definition.name()?, session.context().policy);
     let mut indexes = BTreeMap::new();
-    for (vector, distance_name) in index_distances(definition)? {
+    for index in Indexes::of(definition)?.vectors {
+        let (vector, distance_name) = (index.name, index.distance);
         let Some(distance) = Distance::named(&distance_name) else {
             session.warn(&format!(
                 "recall is not measured for the unknown distance `{distance_name}`"
@@ -123,17 +124,20 @@ pub(super) async fn measure(
         for (key, mut query) in std::mem::take(&mut index.sample).into_values() {
             session.stop.check()?;
             index.distance.prepare_query(&mut query);
-            let request = Nearest {
+            let request = Query {
                 collection: &collection,
                 tenant: &key.tenant,
-                vector,
-                query: &query,
+                index: &weaviate::Index::Vector(vector.clone()),
+                near: &query,
+                among: &[],
+                with_distances: false,
                 limit: NEIGHBOURS as u32 + 1,
             };
-            let search = policy.run("search", || target.client.nearest(&request));
+            let search = policy.run("search", || target.client.hits(request));
             let found = target
                 .with_active(std::slice::from_ref(&key.tenant), search)
                 .await?;
+            let found: Vec<ObjectId> = found.iter().map(|hit| hit.id).collect();
             let search = Search::new(key, query, index.distance, &found);
             index.searches.push(search);
         }
@@ -161,68 +165,17 @@ async fn scan(
     }
     let policy = session.context().policy;
     let mut pages = Pages::of(&policy, "read the vectors", source, source.lanes(), PAGE);
-    let mut visitor = VectorVisitor {
-        indexes,
-        take,
-        key: Key::of(ObjectId::NIL),
-        bytes: Vec::new(),
-        vector: Embedding::default(),
-    };
     while let Some(page) = pages.next().await? {
         session.stop.check()?;
-        page.objects.walk(&mut visitor)?;
+        for Points { key, values, .. } in Points::of(&*page.objects, &[])? {
+            for (of, mut vector) in values {
+                if let weaviate::Index::Vector(name) = of
+                    && let Some(index) = indexes.get_mut(&name)
+                {
+                    take(index, &key, &mut vector);
+                }
+            }
+        }
     }
     Ok(())
-}
-
-struct VectorVisitor<'a> {
-    indexes: &'a mut BTreeMap<String, Index>,
-    take: fn(&mut Index, &Key, &mut Embedding),
-    key: Key,
-    bytes: Vec<u8>,
-    vector: Embedding,
-}
-
-impl Visit for VectorVisitor<'_> {
-    fn object(&mut self, key: &Key, _: Times) -> Result<()> {
-        self.key.clone_from(key);
-        Ok(())
-    }
-
-    fn needs_property(&self, _: &str) -> bool {
-        false
-    }
-
-    fn property(&mut self, _: &str, _: &str) -> Result<()> {
-        Ok(())
-    }
-
-    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        let Some(index) = self.indexes.get_mut(name.unwrap_or_default()) else {
-            return Ok(());
-        };
-        let vector = match vector {
-            Vector::Json(text) => decode_vector(text, &mut self.bytes)?,
-            vector => Some(vector),
-        };
-        let (bytes, row_length) = match vector {
-            Some(Vector::Single(bytes)) => (bytes, None),
-            Some(Vector::Multi { dimensions, rows }) => (rows, Some(dimensions)),
-            Some(Vector::Json(_)) | None => return Ok(()),
-        };
-        let numbers = bytes.as_chunks::<4>().0.iter();
-        self.vector.row_length = row_length;
-        self.vector.numbers.clear();
-        self.vector
-            .numbers
-            .extend(numbers.map(|it| f32::from_le_bytes(*it)));
-        if !self.vector.numbers.is_empty() {
-            (self.take)(index, &self.key, &mut self.vector);
-        }
-        Ok(())
-    }
-
-    fn end(&mut self) -> Result<()> {
-        Ok(())
-    }
 }

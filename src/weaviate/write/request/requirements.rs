@@ -21,13 +21,13 @@ impl Requirements {
     /// not compute missing vectors.
     pub fn of_live_source(target: &Definition, needs_vectors: bool) -> Result<Self> {
         let properties = target.properties()?.into_iter();
+        let mut vectors = target.vectorizers()?;
+        // A centroid costs nothing, and an object without references has none.
+        vectors.retain(|(_, module)| needs_vectors && !module.starts_with("ref2vec"));
         Ok(Requirements {
             properties: Some(properties.map(|property| property.name).collect()),
             hidden: HashSet::new(),
-            vectors: match needs_vectors {
-                true => target.vectorizers()?,
-                false => Vec::new(),
-            },
+            vectors,
         })
     }
 

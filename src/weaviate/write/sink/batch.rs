@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::job::{Conflicts, LaneId, Receipt, TenantTally, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Mask, Reject, Suspicion, TimeOuts, Walk};
+use crate::sync::Mutex;
 use crate::weaviate::write::outcomes::Outcome;
 use crate::weaviate::write::request::Request;
 
@@ -15,7 +16,7 @@ pub struct Batch {
     pub(super) lane: LaneId,
     pub(super) seq: u64,
     pub(super) request: Request,
-    /// The same objects, for encoding them in the other format.
+    /// The same objects, for encoding them in the other format or with nudges.
     pub(super) pages: Vec<Arc<dyn Walk>>,
     /// The objects that gRPC refused, to be sent over REST.
     pub(super) second: Option<Box<Batch>>,
@@ -27,6 +28,13 @@ pub struct Batch {
     /// The total number of objects accepted by all lanes when this batch last failed completely.
     pub(super) accepted_at_failure: Option<u64>,
     pub(super) unreadable: Vec<Reject>,
+    /// True if an earlier run may have sent it.
+    pub(super) is_repeated: bool,
+    /// The objects that may be stored and not indexed. Batches with the same objects in the other format share them.
+    pub(super) doubted: Arc<Mutex<BTreeSet<Key>>>,
+    /// The objects that were refused in the other format.
+    pub(super) refused: BTreeSet<Key>,
+    pub(super) mended: usize,
 }
 
 impl Batch {
@@ -43,13 +51,37 @@ impl Batch {
             time_outs: TimeOuts::default(),
             accepted_at_failure: None,
             unreadable: Vec::new(),
+            is_repeated: false,
+            doubted: Arc::default(),
+            refused: BTreeSet::new(),
+            mended: 0,
         }
     }
 
-    /// The number of finished objects, including those sent over the other protocol and those read back.
+    /// Has these objects indexed again, whether the batch holds them or not.
+    pub(crate) fn doubt(&self, keys: impl IntoIterator<Item = Key>) {
+        self.doubted.lock().extend(keys);
+    }
+
+    pub(super) fn doubt_range(&self, range: Range<usize>) {
+        self.doubt(range.map(|at| self.request.key(at).clone()));
+    }
+
+    pub(super) fn doubted_in(&self, range: &Range<usize>) -> BTreeSet<Key> {
+        let (doubted, keys) = (
+            self.doubted.lock(),
+            range.clone().map(|at| self.request.key(at)),
+        );
+        keys.filter(|key| doubted.contains(key)).cloned().collect()
+    }
+
+    /// The number of finished objects, including those sent over the other protocol and those read back or mended.
     pub(super) fn done(&self) -> usize {
         let settled = self.settled.iter().flatten().count();
-        settled + self.read_back + self.second.as_ref().map_or(0, |second| second.done())
+        settled
+            + self.read_back
+            + self.mended
+            + self.second.as_ref().map_or(0, |second| second.done())
     }
 
     pub(super) fn rejected(&self) -> BTreeSet<Key> {

@@ -1,0 +1,93 @@
+//! What a job must remember across a crash about the objects of one collection, besides the intents in its journal.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Kind, Result};
+use crate::model::Key;
+use crate::weaviate::index::points::Nudge;
+
+const VERSION: u8 = 1;
+/// The maximum number of nudges that are remembered after they were undone.
+const MAX_UNDONE: usize = 10_000;
+
+/// The objects that may be missing from the indexes, and those that may have a nudged value.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Doubts {
+    /// A write of these has begun and is not known to have ended.
+    pub(super) unfinished: BTreeSet<Key>,
+    nudges: BTreeMap<Key, (Nudge, Progress)>,
+    /// The number of objects that were in doubt and could only be written again as they are.
+    pub(super) unmended: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Progress {
+    Sent,
+    /// An earlier request with the nudge may still be on its way.
+    SentAgain,
+    /// The true value is back, unless that earlier request arrives late.
+    Undone,
+}
+
+impl Doubts {
+    /// Reads what [`Doubts::to_bytes`] wrote. No bytes mean no doubts.
+    pub fn parse(bytes: &[u8]) -> Result<Self> {
+        let parsed = match bytes {
+            [] => Some(Doubts::default()),
+            [VERSION, rest @ ..] => postcard::from_bytes(rest).ok(),
+            _ => None,
+        };
+        let message = "cannot read the job's list of interrupted writes";
+        parsed.ok_or_else(|| Error::new(Kind::JournalDamaged, message))
+    }
+
+    pub fn to_bytes(&self) -> Result<Vec<u8>> {
+        postcard::to_extend(self, vec![VERSION]).map_err(|cause| {
+            Error::new(Kind::Failed, "cannot record interrupted writes").with_cause(cause)
+        })
+    }
+
+    /// The objects whose nudge was not undone, sorted.
+    pub fn nudged(&self) -> Vec<Key> {
+        let open = self.nudges.iter().filter(|it| it.1.1 != Progress::Undone);
+        open.map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Every object that this record names, sorted.
+    pub(super) fn keys(&self) -> BTreeSet<Key> {
+        self.nudges
+            .keys()
+            .chain(&self.unfinished)
+            .cloned()
+            .collect()
+    }
+
+    pub(super) fn nudge_of(&self, key: &Key) -> Option<Nudge> {
+        self.nudges.get(key).map(|(nudge, _)| *nudge)
+    }
+
+    pub(super) fn add_nudge(&mut self, key: Key, nudge: Nudge) {
+        let earlier = self.nudges.get(&key);
+        let progress = earlier.map_or(Progress::Sent, |_| Progress::SentAgain);
+        self.nudges.insert(key, (nudge, progress));
+    }
+
+    /// The object has its true value and is indexed. True if it was nudged.
+    pub(super) fn settle(&mut self, key: &Key) -> bool {
+        self.unfinished.remove(key);
+        let Some((nudge, progress)) = self.nudges.remove(key) else {
+            return false;
+        };
+        if progress != Progress::Sent && self.nudges.len() < MAX_UNDONE {
+            self.nudges.insert(key.clone(), (nudge, Progress::Undone));
+        }
+        true
+    }
+
+    pub(super) fn forget(&mut self, key: &Key) {
+        self.unfinished.remove(key);
+        self.nudges.remove(key);
+    }
+}

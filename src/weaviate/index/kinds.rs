@@ -1,0 +1,117 @@
+//! The indexes that a definition asks for.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::error::Result;
+use crate::model::{DataType, Definition};
+use crate::weaviate::api::schema::{dropped_vectors, unindexed_vectors};
+
+/// The default of `flatSearchCutoff`.
+const FLAT_SEARCH_CUTOFF: u64 = 40_000;
+
+/// An index that may lack a stored object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Index {
+    /// Of the vector with this name; empty for the vector without a name.
+    Vector(String),
+    /// Of the coordinates in this property.
+    Geo(String),
+    /// Of the ids. The server writes it together with those for filters and keywords.
+    Ids,
+}
+
+impl fmt::Display for Index {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Index::Vector(name) if name.is_empty() => f.write_str("vector"),
+            Index::Vector(name) => write!(f, "vector `{name}`"),
+            Index::Geo(name) => write!(f, "coordinates `{name}`"),
+            Index::Ids => f.write_str("filter"),
+        }
+    }
+}
+
+/// The index of one vector.
+#[derive(Clone, Debug)]
+pub(crate) struct VectorIndex {
+    /// Empty for the vector without a name.
+    pub name: String,
+    pub distance: String,
+    /// A search among fewer ids than this looks each of them up in the index. `None` if it reads the stored vectors
+    /// instead, and so also returns objects that the index lacks.
+    pub looks_up_below: Option<u64>,
+    /// True for a graph in which a vector is its own nearest neighbour.
+    pub is_metric_graph: bool,
+    /// True if it has a quantizer that learns from the vectors.
+    pub needs_training: bool,
+}
+
+impl VectorIndex {
+    fn of(name: String, vector: &Value) -> Self {
+        let kind = vector["vectorIndexType"].as_str().unwrap_or("hnsw");
+        let settings = &vector["vectorIndexConfig"];
+        let graph = settings.get("hnsw").unwrap_or(settings);
+        let is_on = |setting: &Value| setting["enabled"] == true;
+        let (multi, is_graph) = (&graph["multivector"], matches!(kind, "hnsw" | "dynamic"));
+        let distance = settings["distance"].as_str().unwrap_or("cosine");
+        let cutoff = graph["flatSearchCutoff"].as_u64();
+        let looks_up = kind == "flat" || is_graph && (!is_on(multi) || is_on(&multi["muvera"]));
+        VectorIndex {
+            name,
+            distance: distance.to_owned(),
+            looks_up_below: looks_up.then_some(cutoff.unwrap_or(FLAT_SEARCH_CUTOFF)),
+            is_metric_graph: is_graph && !is_on(multi) && distance != "dot",
+            needs_training: kind == "hnsw" && (is_on(&graph["pq"]) || is_on(&graph["sq"])),
+        }
+    }
+}
+
+/// The indexes of a collection that are written after an object is stored.
+#[derive(Clone, Debug)]
+pub(crate) struct Indexes {
+    pub vectors: Vec<VectorIndex>,
+    /// The properties with coordinates.
+    pub geo: Vec<String>,
+    /// The vectors that a module computes if an object lacks them, with the module.
+    pub(super) modules: Vec<(String, String)>,
+}
+
+impl Indexes {
+    pub fn of(definition: &Definition) -> Result<Self> {
+        let (value, vectors) = (definition.value()?, definition.vectors()?);
+        let without = [dropped_vectors(definition)?, unindexed_vectors(definition)?].concat();
+        let unnamed = vectors.has_legacy.then(String::new);
+        let names = unnamed.into_iter().chain(vectors.named);
+        let index = |name: String| {
+            let settings = value["vectorConfig"].get(&name).unwrap_or(&value);
+            VectorIndex::of(name, settings)
+        };
+        let is_filterable = |name: &str| {
+            let mut all = value["properties"].as_array().into_iter().flatten();
+            all.any(|it| it["name"] == name && it["indexFilterable"] != false)
+        };
+        let mut geo = definition.properties()?;
+        geo.retain(|it| it.data_type == DataType::GeoCoordinates && is_filterable(&it.name));
+        Ok(Indexes {
+            vectors: names
+                .filter(|it| !without.contains(it))
+                .map(index)
+                .collect(),
+            geo: geo.into_iter().map(|property| property.name).collect(),
+            modules: definition.vectorizers()?,
+        })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.vectors.is_empty() && self.geo.is_empty()
+    }
+
+    /// False if the server replaces the value that is sent by one of its own.
+    pub(super) fn is_stored_as_sent(&self, index: &Index) -> bool {
+        let mut derived = self.modules.iter().filter(|it| it.1.starts_with("ref2vec"));
+        !matches!(index, Index::Vector(name) if derived.any(|it| it.0 == *name))
+    }
+}

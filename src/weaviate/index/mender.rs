@@ -1,0 +1,289 @@
+//! Makes the server index stored objects again: it nudges each, and puts the true value back.
+//!
+//! An object is never absent, and only its update time changes. A nudge is recorded before it is sent. Both writes
+//! follow a read, so that a vector which an application has written in the meantime stays.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use reqwest::{Method, StatusCode};
+use serde::Serialize;
+
+use crate::error::{Error, Kind, Reaction, Result};
+use crate::model::{CollectionName, Definition, Key};
+use crate::sync::Mutex;
+use crate::weaviate::api::calls::ObjectRequest;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::index::doubts::Doubts;
+use crate::weaviate::index::kinds::{Index, Indexes};
+use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points};
+use crate::weaviate::read::list_page::ListedPage;
+
+/// How often an object is requested before it counts as unreadable.
+const READS: usize = 4;
+
+/// Makes the encoded [`Doubts`] durable.
+pub(crate) type SaveDoubts = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync>;
+
+/// Mends the objects of one collection for one job.
+pub(crate) struct Mender {
+    client: Arc<Client>,
+    name: CollectionName,
+    indexes: Mutex<Arc<Indexes>>,
+    doubts: Mutex<Doubts>,
+    save: SaveDoubts,
+}
+
+impl Mender {
+    /// The number of objects for one call. They are handled at the same time.
+    pub const AT_ONCE: usize = 16;
+
+    pub fn new(
+        client: Arc<Client>,
+        definition: &Definition,
+        doubts: Doubts,
+        save: SaveDoubts,
+    ) -> Result<Self> {
+        Ok(Mender {
+            client,
+            name: definition.name()?,
+            indexes: Mutex::new(Arc::new(Indexes::of(definition)?)),
+            doubts: Mutex::new(doubts),
+            save,
+        })
+    }
+
+    /// Takes the definition as the server has it now.
+    pub fn follow(&self, definition: &Definition) -> Result<()> {
+        *self.indexes.lock() = Arc::new(Indexes::of(definition)?);
+        Ok(())
+    }
+
+    pub(in crate::weaviate) fn indexes(&self) -> Arc<Indexes> {
+        self.indexes.lock().clone()
+    }
+
+    /// True if a module computes the vectors that an object lacks.
+    pub(in crate::weaviate) fn has_vectorizer(&self) -> bool {
+        !self.indexes().modules.is_empty()
+    }
+
+    fn record(&self, change: impl FnOnce(&mut Doubts)) -> Result<()> {
+        let mut doubts = self.doubts.lock();
+        change(&mut doubts);
+        (self.save)(&doubts.to_bytes()?)
+    }
+
+    /// Records that these objects get new values by a write that has no intent in the journal. Returns those that were
+    /// in doubt already.
+    pub fn intend(&self, keys: &[Key]) -> Result<Vec<Key>> {
+        let mut earlier = Vec::new();
+        self.record(|doubts| {
+            let is_known = |key: &&Key| !doubts.unfinished.insert((*key).clone());
+            earlier.extend(keys.iter().filter(is_known).cloned());
+        })?;
+        Ok(earlier)
+    }
+
+    /// Records nudges that are about to be sent in a batch.
+    pub(in crate::weaviate) fn intend_nudges(&self, nudges: Vec<(Key, Nudge)>) -> Result<()> {
+        let add = |doubts: &mut Doubts| {
+            nudges
+                .into_iter()
+                .for_each(|it| doubts.add_nudge(it.0, it.1))
+        };
+        self.record(add)
+    }
+
+    /// These objects have their true values and are indexed. A crash may bring a doubt back, which does no harm.
+    pub fn settle<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> Result<()> {
+        let mut doubts = self.doubts.lock();
+        match keys.into_iter().filter(|key| doubts.settle(key)).count() {
+            0 => Ok(()),
+            _ => (self.save)(&doubts.to_bytes()?),
+        }
+    }
+
+    /// Counts objects in doubt for which [`Mender::mend`] could do nothing.
+    pub(in crate::weaviate) fn note_unmended(&self, count: usize) -> Result<()> {
+        match count {
+            0 => Ok(()),
+            _ => self.record(|doubts| doubts.unmended += count as u64),
+        }
+    }
+
+    /// The number of objects that were in doubt and could only be written again as they are.
+    pub fn unmended(&self) -> u64 {
+        self.doubts.lock().unmended
+    }
+
+    /// The objects that interrupted writes have left for [`Mender::resolve`], sorted.
+    pub fn doubted(&self) -> Vec<Key> {
+        Vec::from_iter(self.doubts.lock().keys())
+    }
+
+    /// Ends the doubts about these objects.
+    pub async fn resolve(&self, keys: &[Key]) -> Result<()> {
+        let is_unfinished = |key: &Key| self.doubts.lock().unfinished.contains(key);
+        let (unfinished, others): (Vec<Key>, Vec<Key>) =
+            keys.iter().cloned().partition(is_unfinished);
+        self.note_unmended(self.mend(&unfinished).await?.len())?;
+        self.put_back(&others).await?;
+        self.record(|doubts| keys.iter().for_each(|key| doubts.forget(key)))
+    }
+
+    /// Makes every replica index these objects again. Returns those that have nothing to nudge, or for which the server
+    /// refuses it. Ignores missing objects. After an error, the call must be repeated.
+    pub async fn mend(&self, keys: &[Key]) -> Result<Vec<Key>> {
+        let Some(first) = keys.first() else {
+            return Ok(Vec::new());
+        };
+        self.client
+            .expect_replicas(&self.name, &first.tenant)
+            .await?;
+        let (indexes, mut nudged, mut stuck) = (self.indexes(), Vec::new(), Vec::new());
+        for (key, read) in keys.iter().zip(all(keys, |key| self.read(key)).await) {
+            let mut points = match read {
+                Ok(Some(points)) => points,
+                Ok(None) => continue,
+                Err(error) if error.reaction() == Reaction::Suspect => {
+                    stuck.push(key.clone());
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            // An earlier attempt may have stopped halfway.
+            self.undo(&mut points);
+            match points.nudge(&indexes) {
+                Some((index, nudge)) => nudged.push((points, index, nudge)),
+                None => stuck.push(key.clone()),
+            }
+        }
+        if !nudged.is_empty() {
+            self.record(|doubts| {
+                for (points, _, nudge) in &nudged {
+                    doubts.unfinished.insert(points.key.clone());
+                    doubts.add_nudge(points.key.clone(), *nudge);
+                }
+            })?;
+        }
+        let sent = all(&nudged, |(points, index, _)| self.patch(points, index)).await;
+        // Also after a failure, so that few objects wait with a nudge for the next attempt.
+        self.put_back(keys).await?;
+        for ((points, ..), sent) in nudged.into_iter().zip(sent) {
+            match sent {
+                Err(error) if error.kind() == self.client.role().refused() => {
+                    stuck.push(points.key)
+                }
+                sent => sent?,
+            }
+        }
+        self.settle(keys)?;
+        Ok(stuck)
+    }
+
+    /// Gives those of these objects that still have a nudged value their true one.
+    pub async fn put_back(&self, keys: &[Key]) -> Result<()> {
+        all(keys, |key| self.put_one_back(key))
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    async fn put_one_back(&self, key: &Key) -> Result<()> {
+        let is_nudged = self.doubts.lock().nudge_of(key).is_some();
+        if is_nudged
+            && let Some(mut points) = self.read(key).await?
+            && let Some(index) = self.undo(&mut points)
+        {
+            self.patch(&points, &index).await?;
+        }
+        Ok(())
+    }
+
+    fn undo(&self, points: &mut Points) -> Option<Index> {
+        let nudge = self.doubts.lock().nudge_of(&points.key)?;
+        points.undo(nudge)
+    }
+
+    /// The newest version that any replica has.
+    async fn read(&self, key: &Key) -> Result<Option<Points>> {
+        let (client, request) = (&self.client, ObjectRequest::whole(&self.name, key));
+        let mut reads = 0;
+        let body = loop {
+            reads += 1;
+            let read = match client.checked(&self.name) {
+                Some(it) => client.decide(&it, request, client.highest_level()).await,
+                None => client.true_object(request).await,
+            };
+            match read {
+                Err(error) if error.reaction() == Reaction::Suspect && reads < READS => {}
+                read => break read?,
+            }
+        };
+        let Some(body) = body else {
+            return Ok(None);
+        };
+        let object = ListedPage::of_one(body, &key.tenant)?;
+        Ok(Points::of(&object, &self.indexes().geo)?.pop())
+    }
+
+    /// Writes the value of `changed`. All vectors are sent, because the server would compute or drop the others.
+    async fn patch(&self, points: &Points, changed: &Index) -> Result<()> {
+        let (client, name, key) = (&self.client, &self.name, &points.key);
+        let mut patch = Patch {
+            class: name.as_str(),
+            tenant: key.tenant.name(),
+            ..Patch::default()
+        };
+        for (index, value) in &points.values {
+            match index {
+                Index::Vector(name) if name.is_empty() => patch.vector = Some(value),
+                Index::Vector(name) => patch.vectors.extend([(name.as_str(), value)]),
+                Index::Geo(name) if index == changed => {
+                    patch.properties.insert(name, value.coordinates());
+                }
+                Index::Geo(_) | Index::Ids => {}
+            }
+        }
+        let body = serde_json::to_vec(&patch).map_err(|cause| {
+            Error::new(Kind::Failed, "a vector cannot be written as JSON").with_cause(cause)
+        })?;
+        let path = client.at_every_replica(name, format!("objects/{name}/{}", key.id));
+        let reply = client.send(
+            Method::PATCH,
+            &path,
+            Some(Bytes::from(body)),
+            Patience::Write,
+        );
+        let sent = reply.await.and_then(|reply| match reply.status {
+            StatusCode::NO_CONTENT | StatusCode::NOT_FOUND => Ok(()),
+            _ => Err(client.unexpected("index an object again", &reply)),
+        });
+        client.explain_read_only(name, sent).await
+    }
+}
+
+/// Lets every call end, because a cancelled write is in doubt.
+fn all<'a, T, F: Future>(
+    items: &'a [T],
+    call: impl Fn(&'a T) -> F,
+) -> futures_util::future::JoinAll<F> {
+    join_all(items.iter().map(call))
+}
+
+#[derive(Default, Serialize)]
+struct Patch<'a> {
+    class: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tenant: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    vector: Option<&'a Embedding>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    vectors: BTreeMap<&'a str, &'a Embedding>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    properties: BTreeMap<&'a str, Coordinates>,
+}

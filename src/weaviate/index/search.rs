@@ -1,0 +1,202 @@
+//! Searches, over gRPC if it is confirmed and otherwise with GraphQL. The node that is asked answers from its own indexes.
+
+use bytes::Bytes;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::error::{Error, Reaction, Result};
+use crate::model::{CollectionName, ObjectId, Tenant};
+use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::grpc::Method as GrpcMethod;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::index::kinds::Index;
+use crate::weaviate::index::points::Embedding;
+use crate::weaviate::read::search_page::{FoundPage, Parts, add_ids};
+use crate::weaviate::wire::protobuf::Add;
+
+/// The radius of a search by coordinates, in metres.
+const RADIUS: f32 = 1.0;
+
+/// A search in one tenant.
+#[derive(Clone, Copy)]
+pub(crate) struct Query<'a> {
+    pub collection: &'a CollectionName,
+    pub tenant: &'a Tenant,
+    pub index: &'a Index,
+    /// The vector or the coordinates; ignored for [`Index::Ids`].
+    pub near: &'a Embedding,
+    /// Only objects with these ids, unless it is empty; ignored for [`Index::Geo`].
+    pub among: &'a [String],
+    pub limit: u32,
+    /// GraphQL fails if a distance is infinite, so they are requested only where they matter.
+    pub with_distances: bool,
+}
+
+/// An object that a search has found.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Hit {
+    pub id: ObjectId,
+    /// 0 unless it was requested.
+    pub distance: f32,
+}
+
+impl Query<'_> {
+    /// Encodes a SearchRequest, in the fields that every supported version knows.
+    fn message(&self) -> Bytes {
+        const MULTI_FP32: u64 = 2;
+        const WITHIN_GEO_RANGE: u64 = 9;
+        const FIXED_32: u32 = 5;
+        let page = PageRequest {
+            collection: self.collection,
+            tenant: self.tenant,
+            after: None,
+            limit: self.limit,
+        };
+        let mut message = page.search(Parts::Keys).to_vec();
+        if self.with_distances {
+            // The parts of a repeated message are merged.
+            message.add_message(21, |metadata| metadata.add_bool(5, true));
+        }
+        if let Index::Geo(property) = self.index {
+            message.add_message(40, |filter| {
+                filter.add_number(1, WITHIN_GEO_RANGE);
+                filter.add_message(13, |range| {
+                    for (field, number) in (1..).zip(self.near.numbers.iter().chain(&[RADIUS])) {
+                        range.tag(field, FIXED_32);
+                        range.extend(number.to_le_bytes());
+                    }
+                });
+                filter.add_message(20, |target| target.add_bytes(1, property.as_bytes()));
+            });
+        } else if !self.among.is_empty() {
+            add_ids(&mut message, self.among);
+        }
+        if let Index::Vector(name) = self.index {
+            let bytes = self.near.bytes();
+            message.add_message(43, |near| {
+                match self.near.row_length {
+                    None => near.add_bytes(4, &bytes),
+                    Some(length) => near.add_message(9, |vectors| {
+                        vectors.add_pieces(3, &[&(length as u16).to_le_bytes(), &bytes]);
+                        vectors.add_number(4, MULTI_FP32);
+                    }),
+                }
+                if !name.is_empty() {
+                    near.add_bytes(5, name.as_bytes());
+                }
+            });
+        }
+        message.into()
+    }
+
+    fn graphql(&self) -> Value {
+        let mut arguments = Vec::new();
+        if let Index::Vector(name) = self.index {
+            let mut near = format!("vector:{}", json!(self.near));
+            if !name.is_empty() {
+                near += &format!(",targetVectors:{}", json!([name]));
+            }
+            arguments.push(format!("nearVector:{{{near}}}"));
+        }
+        if let Index::Geo(property) = self.index {
+            let (path, at) = (json!([property]), self.near.coordinates());
+            let at = format!(
+                "latitude:{},longitude:{}",
+                json!(at.latitude),
+                json!(at.longitude)
+            );
+            arguments.push(format!(
+                "where:{{path:{path},operator:WithinGeoRange,valueGeoRange:{{geoCoordinates:{{{at}}},distance:{{max:{RADIUS:.1}}}}}}}"
+            ));
+        } else if !self.among.is_empty() {
+            let ids = json!(self.among);
+            arguments.push(format!(
+                "where:{{path:[\"id\"],operator:ContainsAny,valueText:{ids}}}"
+            ));
+        }
+        arguments.push(format!("limit:{}", self.limit));
+        arguments.extend(self.tenant.name().map(|it| format!("tenant:{}", json!(it))));
+        let (name, arguments) = (self.collection, arguments.join(","));
+        let fields = if self.with_distances {
+            "id distance"
+        } else {
+            "id"
+        };
+        json!({"query": format!("{{Get{{found:{name}({arguments}){{_additional{{{fields}}}}}}}}}")})
+    }
+}
+
+impl Client {
+    /// The objects that a search finds, the nearest first. The reaction is [`Reaction::Forbidden`] if the server
+    /// answers no searches for this client.
+    pub(crate) async fn hits(&self, query: Query<'_>) -> Result<Vec<Hit>> {
+        if let Some(grpc) = self.grpc() {
+            let reply = self.call(grpc, GrpcMethod::Search, query.message());
+            let page = FoundPage::parse(reply.await?, query.tenant)?;
+            let hit = |at| Hit {
+                id: page.key(at).id,
+                distance: page.distance(at),
+            };
+            return Ok((0..page.len()).map(hit).collect());
+        }
+        let body = Bytes::from(query.graphql().to_string());
+        let reply = self.send(Method::POST, "graphql", Some(body), Patience::Read);
+        let reply = reply.await?;
+        if reply.status.is_client_error() {
+            return Err(self
+                .unexpected("search", &reply)
+                .with_reaction(Reaction::Forbidden)
+                .with_hint("a search needs GraphQL or gRPC; check --grpc-url"));
+        }
+        let value: Value = self.parse("search", &reply)?;
+        if let Some(said) = value.pointer("/errors/0/message").and_then(Value::as_str) {
+            let (address, name) = (self.address(), query.collection);
+            let message = format!("{address} cannot search `{name}`: {said}");
+            let refused = Error::new(self.role().refused(), message);
+            return Err(self.believe(refused.with_reaction(reaction_to(said))).await);
+        }
+        let hit = |it: &Value| {
+            let it = &it["_additional"];
+            Some(Hit {
+                id: ObjectId::parse(it["id"].as_str()?).ok()?,
+                distance: it["distance"].as_f64().unwrap_or(0.0) as f32,
+            })
+        };
+        let found = value.pointer("/data/Get/found").and_then(Value::as_array);
+        let hits = found.and_then(|found| found.iter().map(hit).collect());
+        hits.ok_or_else(|| self.unexpected("search", &reply))
+    }
+
+    /// This client, and that of each given node if the collection has replicas.
+    pub(crate) fn searchers(&self, name: &CollectionName) -> Vec<&Client> {
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(|_| self.replication(name).is_some());
+        [self].into_iter().chain(nodes).collect()
+    }
+
+    /// Like [`Client::hits`] at one of the [searchers](Client::searchers); `None` if it is a node that may be down.
+    pub(crate) async fn hits_at(
+        &self,
+        node: &Client,
+        query: Query<'_>,
+    ) -> Result<Option<Vec<Hit>>> {
+        if std::ptr::eq(self, node) {
+            return self.hits(query).await.map(Some);
+        }
+        self.unless_away(|| node.hits(query)).await
+    }
+}
+
+/// GraphQL has only texts for its errors. It does not know a collection without properties.
+fn reaction_to(said: &str) -> Reaction {
+    if said.contains("maximum results exceeded") {
+        Reaction::TooLarge
+    } else if said.contains("forbidden") || said.contains("Cannot query field") {
+        Reaction::Forbidden
+    } else {
+        Reaction::Permanent
+    }
+}

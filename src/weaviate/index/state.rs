@@ -1,0 +1,234 @@
+//! What the shards of a collection still have to do for their indexes, and writes that must reach every replica.
+
+use bytes::Bytes;
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::error::{Error, Reaction, Result};
+use crate::model::{CollectionName, Key, ObjectId, Tenant};
+use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::read_only::is_read_only;
+use crate::weaviate::index::kinds::Index;
+use crate::weaviate::index::points::Embedding;
+use crate::weaviate::index::search::Query;
+use crate::weaviate::replicas::options::Level;
+
+/// With this many ids for each shard, a shard is among them except once in a million times.
+const IDS_PER_SHARD: u32 = 14;
+
+/// One replica of a shard.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ShardIndexes {
+    /// A tenant's shard has the name of the tenant.
+    pub name: String,
+    #[serde(skip)]
+    pub node: String,
+    /// The vectors and coordinates that wait for their index.
+    pub vector_queue_length: u64,
+    vector_indexing_status: String,
+    /// True if any of its vectors is quantized.
+    pub compressed: bool,
+    /// True if the node has `ASYNC_INDEXING`.
+    #[serde(skip)]
+    pub has_queue: bool,
+}
+
+impl ShardIndexes {
+    /// A shard is read-only while it trains a quantizer.
+    pub fn is_read_only(&self) -> bool {
+        self.vector_indexing_status == "READONLY"
+    }
+}
+
+impl Client {
+    /// Every replica of every active shard; `None` if the server does not tell this key.
+    pub(crate) async fn shard_indexes(
+        &self,
+        name: &CollectionName,
+    ) -> Result<Option<Vec<ShardIndexes>>> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Node {
+            name: String,
+            shards: Option<Vec<ShardIndexes>>,
+            #[serde(default)]
+            batch_stats: Value,
+        }
+        #[derive(Deserialize)]
+        struct Nodes {
+            nodes: Vec<Node>,
+        }
+        let reply = match self.get(&format!("nodes/{name}?output=verbose")).await {
+            Ok(reply) if reply.status.is_success() => reply,
+            Err(error) if error.is_transient() => return Err(error),
+            _ => return Ok(None),
+        };
+        let Nodes { nodes } = self.parse("list nodes", &reply)?;
+        let mut all = Vec::new();
+        for node in nodes {
+            all.extend(node.shards.into_iter().flatten().map(|shard| ShardIndexes {
+                node: node.name.clone(),
+                // This is the queue of the workers that index at once.
+                has_queue: node.batch_stats.is_object()
+                    && node.batch_stats["queueLength"].is_null(),
+                ..shard
+            }));
+        }
+        Ok(Some(all))
+    }
+
+    /// Makes the shards of a tenant write the logs of their indexes to their files. A batch does that before its own
+    /// vectors are indexed, so a crash of the server would lose the last ones. The dry run of a deletion is the only
+    /// request that flushes them and changes nothing. False if the key or the state of a shard does not allow it.
+    pub(crate) async fn flush(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+        shards: u32,
+    ) -> Result<bool> {
+        let mut limit = if shards > 1 {
+            shards.saturating_mul(IDS_PER_SHARD)
+        } else {
+            1
+        };
+        let flushed = loop {
+            if self.replication(name).is_none() {
+                // Without replicas, the filter need not match an object.
+                let unused = Key::of(ObjectId(uuid::Uuid::new_v4().into_bytes())).in_tenant(tenant);
+                break self.delete_by_filter(name, &[unused], true).await;
+            }
+            match self.first_keys(name, tenant, limit).await {
+                Ok(keys) => break self.delete_by_filter(name, &keys, true).await,
+                Err(error) if error.reaction() == Reaction::TooLarge && limit > 1 => limit /= 2,
+                Err(error) => break Err(error),
+            }
+        };
+        match flushed {
+            Err(error) if error.reaction() == Reaction::Forbidden => Ok(false),
+            Err(error) if is_read_only(error.message()) => Ok(false),
+            flushed => flushed.map(|_| true),
+        }
+    }
+
+    /// The first objects of a tenant. The server loads its shards for that.
+    pub(crate) async fn first_keys(
+        &self,
+        collection: &CollectionName,
+        tenant: &Tenant,
+        limit: u32,
+    ) -> Result<Vec<Key>> {
+        if !self.has_grpc() {
+            let page = PageRequest {
+                collection,
+                tenant,
+                after: None,
+                limit,
+            };
+            return Ok(self
+                .list_page(&page, false)
+                .await?
+                .keys()
+                .cloned()
+                .collect());
+        }
+        let (index, near) = (&Index::Ids, &Embedding::default());
+        let query = Query {
+            collection,
+            tenant,
+            index,
+            near,
+            among: &[],
+            limit,
+            with_distances: false,
+        };
+        let hits = self.hits(query).await?.into_iter();
+        Ok(hits.map(|hit| Key::of(hit.id).in_tenant(tenant)).collect())
+    }
+
+    /// Deletes those of these objects of one tenant that the index of ids has. True if the server's limit has left some.
+    pub(in crate::weaviate) async fn delete_by_filter(
+        &self,
+        name: &CollectionName,
+        keys: &[Key],
+        is_dry_run: bool,
+    ) -> Result<bool> {
+        let Some(first) = keys.first() else {
+            return Ok(false);
+        };
+        let ids: Vec<String> = keys.iter().map(|key| key.id.to_string()).collect();
+        let filter = json!({"path": ["id"], "operator": "ContainsAny", "valueTextArray": ids});
+        let body =
+            json!({"dryRun": is_dry_run, "match": {"class": name.as_str(), "where": filter}});
+        let tenant = first.tenant.name().map(|it| format!("?tenant={it}"));
+        let path =
+            self.at_every_replica(name, format!("batch/objects{}", tenant.unwrap_or_default()));
+        let body = Some(Bytes::from(body.to_string()));
+        let reply = self
+            .send(Method::DELETE, &path, body, Patience::Write)
+            .await?;
+        let doing = if is_dry_run {
+            "flush the indexes"
+        } else {
+            "delete objects"
+        };
+        let reply: Value = self.parse(doing, &reply)?;
+        let count = |what: &str| reply["results"][what].as_u64().unwrap_or(0);
+        if count("failed") > 0 {
+            let why = reply.pointer("/results/objects/0/errors/error/0/message");
+            let why = why.and_then(Value::as_str).unwrap_or_default();
+            return Err(Error::transient(format!(
+                "the server cannot {doing} now: {why}"
+            )));
+        }
+        Ok(count("successful") > 0 && count("successful") >= count("limit"))
+    }
+
+    /// Deletes an object at every replica, even if the index of ids lacks it.
+    pub(crate) async fn delete_everywhere(&self, name: &CollectionName, key: &Key) -> Result<()> {
+        self.expect_replicas(name, &key.tenant).await?;
+        let path = self.at_every_replica(name, ObjectRequest::times(name, key).path(""));
+        self.delete_at(&path).await
+    }
+
+    /// True if an alias leads to the collection, so that applications may use it.
+    pub(crate) async fn is_behind_alias(&self, name: &CollectionName) -> Result<bool> {
+        match self.aliases(name).await {
+            Err(error) if error.is_transient() => Err(error),
+            aliases => Ok(aliases.is_ok_and(|it| !it.is_empty())),
+        }
+    }
+
+    /// Fails with a transient error while a replica is down: it would keep the holes in its indexes.
+    pub(crate) async fn expect_replicas(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+    ) -> Result<()> {
+        match self.checked(name) {
+            Some(collection) => self.check_all_up(&collection, tenant).await.map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// The level of a write that every replica must have applied before the next one is sent.
+    pub(in crate::weaviate) fn level_of_all(&self, name: &CollectionName) -> Option<Level> {
+        self.checked(name).map(|_| self.highest_level())
+    }
+
+    /// Adds that level to the path of a request.
+    pub(in crate::weaviate) fn at_every_replica(
+        &self,
+        name: &CollectionName,
+        path: String,
+    ) -> String {
+        let mark = if path.contains('?') { '&' } else { '?' };
+        match self.level_of_all(name) {
+            Some(level) => format!("{path}{mark}consistency_level={}", level.name()),
+            None => path,
+        }
+    }
+}

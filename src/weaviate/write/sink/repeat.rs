@@ -1,0 +1,154 @@
+//! Repeats a write that is in doubt, so that its objects are indexed.
+//!
+//! The stored objects are displaced first: by a batch with a nudge in each, or, where that is allowed, by a deletion. If
+//! the true batch then fails, both are repeated. The mender takes the objects that cannot be displaced.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::error::{Reaction, Result};
+use crate::model::Key;
+use crate::pipe::{Masked, Walk};
+use crate::weaviate::index::mender::Mender;
+use crate::weaviate::index::points::{Points, Replacing};
+use crate::weaviate::write::outcomes::Outcome;
+use crate::weaviate::write::sink::batch::Only;
+use crate::weaviate::write::sink::{Batch, CollectionSink};
+
+/// How a sink treats writes in doubt.
+pub(super) struct Repeats {
+    pub mender: Arc<Mender>,
+    /// True if the job has created the collection and has not handed it over.
+    pub may_delete: bool,
+}
+
+impl CollectionSink {
+    /// Makes the server forget how far it has indexed the objects of this range that are in doubt. Returns those for
+    /// which that has worked.
+    pub(super) async fn displace(
+        &self,
+        batch: &Batch,
+        range: &Range<usize>,
+    ) -> Result<BTreeSet<Key>> {
+        let mut doubted = batch.doubted_in(range);
+        let (Some(Repeats { mender, may_delete }), Some(first)) = (&self.repeats, doubted.first())
+        else {
+            return Ok(BTreeSet::new());
+        };
+        self.client
+            .expect_replicas(&self.name, &first.tenant)
+            .await?;
+        let (mut nudged, mut displaced) = (self.nudged(mender, batch, &doubted)?, BTreeSet::new());
+        for range in nudged.unsettled() {
+            let outcomes = self.store(&mut nudged.request, &range, true).await?;
+            let accepted = range.zip(outcomes).filter(|it| it.1 == Outcome::Accepted);
+            displaced.extend(accepted.map(|(at, _)| nudged.request.key(at).clone()));
+        }
+        for key in nudged.request.keys() {
+            doubted.remove(key);
+        }
+        // An earlier object with the key of a refused one stays. After a deletion, a module would compute vectors again.
+        doubted.retain(|key| !batch.refused.contains(key));
+        if *may_delete
+            && !doubted.is_empty()
+            && !mender.has_vectorizer()
+            && self.delete(&doubted).await?
+        {
+            displaced.append(&mut doubted);
+        }
+        Ok(displaced)
+    }
+
+    /// A batch with those of these objects that can be nudged. The nudges are durable on return.
+    fn nudged(&self, mender: &Mender, batch: &Batch, keys: &BTreeSet<Key>) -> Result<Batch> {
+        let (indexes, mut values, mut nudges) = (mender.indexes(), BTreeMap::new(), Vec::new());
+        for page in &batch.pages {
+            for mut points in Points::of(&Masked(page.clone(), Only(keys)), &indexes.geo)? {
+                if let Some((index, nudge)) = points.nudge(&indexes)
+                    && let Some(value) = points.values.remove_entry(&index)
+                {
+                    nudges.push((points.key.clone(), nudge));
+                    values.insert(points.key, value);
+                }
+            }
+        }
+        let mut nudged = Batch::new(
+            self.request(batch.request.language()),
+            batch.lane,
+            batch.seq,
+        );
+        if values.is_empty() {
+            return Ok(nudged);
+        }
+        let keys = values.keys().cloned().collect();
+        for page in &batch.pages {
+            self.write(&mut nudged, |writer| {
+                Masked(page.clone(), Only(&keys)).walk(&mut Replacing::new(&values, writer))
+            })?;
+        }
+        mender.intend_nudges(nudges)?;
+        Ok(nudged)
+    }
+
+    /// False if the key may not delete, or if applications may use the collection.
+    async fn delete(&self, keys: &BTreeSet<Key>) -> Result<bool> {
+        if self.client.is_behind_alias(&self.name).await? {
+            return Ok(false);
+        }
+        let keys = Vec::from_iter(keys.iter().cloned());
+        for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
+            loop {
+                match self
+                    .client
+                    .delete_by_filter(&self.name, of_tenant, false)
+                    .await
+                {
+                    Ok(true) => {}
+                    Ok(false) => break,
+                    Err(error) if error.reaction() == Reaction::Forbidden => return Ok(false),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Records what the server has answered to the true objects. One that it refuses may be stored all the same.
+    pub(super) fn update_doubts(
+        &self,
+        batch: &Batch,
+        range: Range<usize>,
+        displaced: &BTreeSet<Key>,
+    ) -> Result<()> {
+        let (mut doubted, mut indexed) = (batch.doubted.lock(), Vec::new());
+        for at in range {
+            let key = batch.request.key(at);
+            match &batch.settled[at] {
+                Some(Outcome::Rejected(_)) => doubted.extend([key.clone()]),
+                Some(_) if displaced.contains(key) && doubted.remove(key) => indexed.push(key),
+                _ => {}
+            }
+        }
+        self.repeats
+            .as_ref()
+            .map_or(Ok(()), |it| it.mender.settle(indexed))
+    }
+
+    /// Mends the stored objects that are still in doubt after the batch is settled.
+    pub(super) async fn mend_the_rest(&self, batch: &mut Batch) -> Result<()> {
+        let Some(Repeats { mender, .. }) = &self.repeats else {
+            return Ok(());
+        };
+        let rest = Vec::from_iter(&*batch.doubted.lock() - &batch.rejected());
+        for some in rest.chunks(Mender::AT_ONCE) {
+            mender.note_unmended(mender.mend(some).await?.len())?;
+            batch
+                .doubted
+                .lock()
+                .retain(|key| some.binary_search(key).is_err());
+            batch.mended += some.len();
+        }
+        Ok(())
+    }
+}
