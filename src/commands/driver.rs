@@ -10,7 +10,7 @@ use crate::commands::checkpoint;
 use crate::commands::question::{Confirm, Question, Risk};
 use crate::commands::released::first_release;
 use crate::commands::request::{Request, Work};
-use crate::commands::session::notes::{JOURNAL_LOST, RESUMED, RUN};
+use crate::commands::session::notes::{JOURNAL_LOST, REPLACES, RESUMED, RUN, SKIPS_INDEX_WAIT};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
 use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe, kept};
 use crate::commands::tenants::record;
@@ -152,6 +152,14 @@ impl Earlier {
     /// The folder and the state.
     pub fn job(&self) -> (&JobFolder, &State) {
         (&self.folder, &self.state)
+    }
+
+    /// What the job has left in doubt in each collection that it writes.
+    fn doubts(&self) -> Result<Vec<(String, Vec<u8>)>> {
+        let identity = &self.state.spec.identity;
+        let writes = matches!(identity.kind, JobKind::Restore | JobKind::Copy);
+        let of = |name: &str| Ok((name.to_owned(), self.folder.doubts(name)?));
+        identity.targets().filter(|_| writes).map(of).collect()
     }
 
     /// True if the job has committed a batch, or may have. Opens its journal.
@@ -467,6 +475,7 @@ impl<'a> Driver<'a> {
         let taken_over = operation.make_room(plan, earlier.as_ref()).await?;
         let inactive_tenants = earlier.as_ref().map(|it| it.folder.text(record::FILE));
         let inactive_tenants = inactive_tenants.transpose()?.flatten();
+        let doubts = earlier.as_ref().map(Earlier::doubts).transpose()?;
         let discard = |earlier: Earlier| {
             for owed in earlier.folder.obligations()? {
                 if earlier.fate == Fate::Restarts || taken_over.contains(&owed) {
@@ -483,6 +492,7 @@ impl<'a> Driver<'a> {
             driver: self,
             work: operation.work(),
             taken_over: &taken_over,
+            doubts,
             inactive_tenants,
         };
         let claimed = operation.begin(plan, new).await?;
@@ -497,6 +507,10 @@ impl<'a> Driver<'a> {
     }
 
     fn note_run(&self, state: &mut State) {
+        SKIPS_INDEX_WAIT.remove(state);
+        if self.request.limits.skips_index_wait && self.request.work.may_skip_index_wait() {
+            SKIPS_INDEX_WAIT.set(state, &true);
+        }
         if let Some(run) = self.run {
             RUN.set(state, &run.to_string());
         }
@@ -508,6 +522,8 @@ pub(super) struct NewJob<'a> {
     pub driver: &'a Driver<'a>,
     work: Work,
     taken_over: &'a [Obligation],
+    /// Set if it replaces a job: what that one has left in doubt in each collection.
+    doubts: Option<Vec<(String, Vec<u8>)>>,
     /// The record of the tenants that the earlier job has created as inactive.
     inactive_tenants: Option<String>,
 }
@@ -534,6 +550,9 @@ impl NewJob<'_> {
                     RUN_ID.set(state, &partition.run_id);
                     SHARES.set(state, &partition.count);
                 }
+                if self.doubts.is_some() {
+                    REPLACES.set(state);
+                }
                 note(state);
             })?;
             self.driver.record(self.work, folder)?;
@@ -542,6 +561,9 @@ impl NewJob<'_> {
             }
             if let Some(text) = &self.inactive_tenants {
                 folder.save(record::FILE, text.as_bytes())?;
+            }
+            for (collection, bytes) in self.doubts.iter().flatten().filter(|it| !it.1.is_empty()) {
+                folder.save_doubts(collection, bytes)?;
             }
             fill(folder)
         })?;

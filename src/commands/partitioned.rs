@@ -11,11 +11,11 @@ use serde_json::json;
 use crate::archive::Workspace;
 use crate::commands::checkpoint::take_over;
 use crate::commands::identity::Marks;
-use crate::commands::obligations;
 use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::session::notes::RESUMED;
 use crate::commands::session::shares::{JOINED, PLANNED, Part, RUN_ID, SHARE, SHARE_DONE, SHARES};
+use crate::commands::{indexes, obligations};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Lane, Tally};
 use crate::journal::checkpoint::{Seed, ShareRecord};
@@ -204,6 +204,11 @@ impl<'a> Shares<'a> {
             let log = self.log(index);
             checkpoint.focus(&log)?;
             let _hold = take_over(session, checkpoint, &log).await?;
+            // A share that was killed as it began has no folder.
+            if session.state.folder(&self.job).exists() {
+                let folder = session.state.open_job(&self.job)?;
+                indexes::put_back(session, &server.client(Role::Target)?, &folder).await?;
+            }
             if !session.state.obligations_of(&self.job)?.is_empty() {
                 let folder: JobFolder = session.state.open_job(&self.job)?;
                 let client = server.client(Role::Target)?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::commands::copy::plan::alias;
 use crate::commands::identity::{as_source, check_address};
+use crate::commands::indexes;
 use crate::commands::obligations;
 use crate::commands::server::Server;
 use crate::commands::session::Session;
@@ -25,7 +26,10 @@ pub(in crate::commands) async fn cancel(
     remove_target: bool,
 ) -> Result<()> {
     let state = folder.state()?;
-    if !folder.obligations()?.is_empty() || !TenantRecord::all(&folder)?.is_empty() {
+    if indexes::has_nudges(&folder)?
+        || !folder.obligations()?.is_empty()
+        || !TenantRecord::all(&folder)?.is_empty()
+    {
         let (source, target) = (source.client(Role::Source)?, target.client(Role::Target)?);
         check_address(session, &as_source(&state)?, &source)?;
         check_address(session, &state, &target)?;
@@ -42,7 +46,11 @@ pub(in crate::commands) async fn cancel(
             }
             Err(error) => format!("`{name}` is kept and may be in use: {error}"),
         };
+        indexes::put_back(session, &target, &folder).await?;
         cancel_targets(session, &target, (&folder, &state), (remove_target, kept)).await?;
+    }
+    if !remove_target {
+        indexes::warn_of_holes(session, &folder)?;
     }
     forget(Arc::new(folder), &state, |folder| {
         remove(session, folder, &state)

@@ -30,6 +30,8 @@ pub(super) enum Stage {
     CheckReplicas,
     /// With `--catch-up`: copy what was changed in the source in the meantime.
     CatchUp,
+    /// Make sure that searches find what was copied.
+    MakeSearchable,
     /// Compare the ids of both ends, and the objects that changed in the source in the meantime.
     Compare,
     /// Compare every object while every tenant of the target is active.
@@ -57,6 +59,7 @@ impl engine::Stage for Stage {
             Stage::FindIds => "find ids",
             Stage::CheckReplicas => "check replicas",
             Stage::CatchUp => "catch up",
+            Stage::MakeSearchable => "make searchable",
             Stage::Compare => "compare",
             Stage::Verify => "verify",
             Stage::Settle => "settle",

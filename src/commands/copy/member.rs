@@ -244,7 +244,7 @@ impl Member<'_> {
         let target = &self.target;
         let requirements = Requirements::of_live_source(made, !self.request.revectorize)?;
         let references = source.reference_names()?;
-        let sink = CollectionSink::new(target.client.clone(), made.clone(), target.guard.clone())?;
+        let sink = target.sink(made)?;
         Ok(sink.requiring(requirements.without(references)))
     }
 
@@ -282,7 +282,7 @@ impl Member<'_> {
             true => sink,
             false => sink.beginning_with(self.expected().unwrap_or(u64::MAX)),
         };
-        let sink = target.resolving(sink, self.existing_objects(facts)?);
+        let sink = target.resolving(sink, self.existing_objects(facts)?)?;
         let source = RecordedObjects {
             source,
             versions: self.versions()?,
@@ -305,13 +305,7 @@ impl Member<'_> {
 
     /// The sink that replaces the references of objects.
     pub fn reference_sink(&self, made: &Definition) -> Result<ReferenceSink> {
-        let target = &self.target;
-        ReferenceSink::new(
-            target.client.clone(),
-            made,
-            self.renames.clone(),
-            target.guard.clone(),
-        )
+        self.target.reference_sink(made, &self.renames)
     }
 
     /// The ends of the second pass.

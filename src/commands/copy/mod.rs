@@ -14,6 +14,7 @@ mod plan;
 mod replicas;
 mod report;
 mod request;
+mod searchable;
 mod source;
 mod sync;
 mod tenants;
@@ -24,6 +25,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
 use super::identity::{Guard, as_source, check_address, note_source};
+use super::indexes;
 use super::question::{Question, Risk};
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::server::Server;
@@ -31,7 +33,7 @@ use super::session::notes::SERVER_TIME;
 use super::session::{self, Claimed, Outcome, Running, Session, Unfinished};
 use super::source::Reads;
 use super::target::{
-    self, Created, Rules, Target, Wording, encode_definitions, subject_of, take_back_all,
+    self, Created, Indexing, Rules, Target, Wording, encode_definitions, subject_of, take_back_all,
     with_complete,
 };
 use crate::commands::tenants::inactive::InactiveTenants;
@@ -199,7 +201,7 @@ impl Operation for CopyOperation<'_> {
             self.recognise_one_source(member, request, ends, earlier)
                 .await?;
         }
-        Ok(())
+        indexes::put_back(self.session, &self.servers()?.target, &earlier.folder).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {
@@ -439,6 +441,7 @@ fn member<'a>(
         began,
         target: Target {
             session,
+            indexing: Indexing::open(&target, folder, &planned.fitted.definition, number)?,
             client: target,
             folder: folder.clone(),
             guard,

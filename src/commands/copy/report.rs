@@ -127,9 +127,10 @@ impl Member<'_> {
         })
     }
 
-    /// Adds what is known about the replicas of both ends.
+    /// Adds what is known about the replicas of both ends, and about the indexes of the target.
     fn judge_replicas(&self, notes: &mut Vec<String>) -> Result<Verdict> {
-        let verdict = replicas::note(&self.target.folder, notes)?;
+        let verdict =
+            replicas::note(&self.target.folder, notes)?.max(self.target.judge_searches(notes)?);
         notes.extend(self.assurance().sentence()?);
         Ok(verdict.max(self.assurance().verdict()?))
     }
@@ -218,6 +219,7 @@ impl Member<'_> {
         }
         if facts.is_switched() == Some(false) {
             let remedy = match facts.changes()?.removed {
+                _ if !self.target.is_searchable()? => "copy to a new collection",
                 _ if !self.lost_anyway(job, facts)?.is_empty() => {
                     "check what was left out, then copy again or switch the alias yourself"
                 }

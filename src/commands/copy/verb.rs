@@ -15,7 +15,7 @@ use crate::commands::session::{Session, add_to_report};
 use crate::commands::target::{Finished, dependents};
 use crate::commands::tenants::sink::ActivatingSink;
 use crate::commands::verify::stage;
-use crate::engine::{Ends, Verb};
+use crate::engine::{Ends, Stage as _, Verb};
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Job, Pass, Summary, Tally, Verdict};
@@ -131,8 +131,24 @@ async fn run_one(
         Stage::CheckReplicas if member.target.has_replicas() => {
             member.spread_written(job, facts).await?
         }
-        Stage::Compare => facts.compare(member.compare(job, facts).await?),
-        Stage::Verify => facts.verify(member.verify(facts).await?),
+        // Only a sync may change a standby that has its record.
+        Stage::MakeSearchable
+            if !job
+                .stages
+                .iter()
+                .any(|it| it == Stage::RecordStandby.name()) =>
+        {
+            member.make_searchable(job, facts).await?;
+        }
+        Stage::Compare => {
+            facts.compare(member.compare(job, facts).await?);
+            // The comparison copies what a stale replica had not listed.
+            member.make_searchable(job, facts).await?;
+        }
+        Stage::Verify => {
+            member.make_searchable(job, facts).await?;
+            facts.verify(member.verify(facts).await?);
+        }
         Stage::RecordStandby => sync::record_standby(member, job, facts).await?,
         Stage::Settle => facts.settle(member.settle(facts).await?),
         Stage::Release => {
@@ -186,6 +202,7 @@ impl Verb for Copy<'_> {
                 CATCH_UP.is_in(&state) && !is_blocking && !is_switched,
             ),
             (Stage::CutOver, is_blocking),
+            (Stage::MakeSearchable, true),
             (Stage::Compare, !is_blocking && !is_sync),
             (Stage::Verify, stage::WANTED.is_in(&state) && !is_sync),
             (Stage::RecordStandby, is_sync),
@@ -240,7 +257,14 @@ impl Verb for Copy<'_> {
             Stage::Create => create(group).await?,
             Stage::CheckStandbys => sync::check_standbys(&self.members).await?,
             Stage::Sync => sync::sync(&mut group).await?,
-            Stage::CatchUp => migration::catch_up(&mut group).await?,
+            Stage::CatchUp => {
+                // The long wait comes first, so that little changes after the last pass.
+                for (member, facts) in &group {
+                    let outcome = member.make_searchable(job, facts).await;
+                    outcome.map_err(|error| error.of_member(member.number))?;
+                }
+                migration::catch_up(&mut group).await?;
+            }
             Stage::CutOver => migration::cut_over(job, &mut group).await?,
             Stage::SwitchAlias => migration::switch_aliases(job, &mut group).await?,
             _ => {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use crate::commands::obligations;
 use crate::commands::session::Session;
 use crate::error::Result;
+use crate::event::Event;
+use crate::job::JobKind;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Key};
 use crate::weaviate::{Client, Collection, Doubts, Mender, TenantState, TenantStatus};
@@ -24,7 +26,11 @@ pub(in crate::commands) fn mender_of(
 /// The collections of a job in which an object may have a nudged value.
 fn with_nudges(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
     let mut all = Vec::new();
-    for name in folder.state()?.spec.identity.targets() {
+    let identity = folder.state()?.spec.identity;
+    for name in identity
+        .targets()
+        .filter(|_| identity.kind != JobKind::Backup)
+    {
         let doubts = Doubts::parse(&folder.doubts(name)?)?;
         if !doubts.nudged().is_empty() {
             all.push((CollectionName::parse(name)?, doubts));
@@ -101,4 +107,20 @@ async fn put_back_in_tenant(
         policy.run("deactivate tenants", deactivate).await?;
     }
     outcome
+}
+
+/// Tells whoever cancels a job that it may leave objects which no search finds.
+pub(in crate::commands) fn warn_of_holes(session: &Session, folder: &JobFolder) -> Result<()> {
+    let state = folder.state()?;
+    let names = Vec::from_iter(state.spec.identity.targets()).join(" ");
+    if let Some(url) = state
+        .address
+        .as_ref()
+        .filter(|_| !state.is_done && !names.is_empty())
+    {
+        session.reporter.event(&Event::Note(&format!(
+            "searches may miss objects that the job was writing; `elysiactl col check {names} --url {url}` finds them"
+        )));
+    }
+    Ok(())
 }

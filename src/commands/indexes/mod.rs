@@ -23,7 +23,7 @@ use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::retry::Policy;
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
-pub(super) use interrupted::{has_nudges, mender_of, put_back};
+pub(super) use interrupted::{has_nudges, mender_of, put_back, warn_of_holes};
 
 /// The maximum number of ids in one search.
 const PAGE: usize = 1_000;
@@ -71,6 +71,14 @@ pub(crate) struct Gaps {
     pub refusals: BTreeSet<String>,
     /// Searches that fail, as they would for an application.
     pub failures: BTreeSet<String>,
+}
+
+impl Gaps {
+    pub fn add(&mut self, other: Gaps) {
+        self.notes.extend(other.notes);
+        self.refusals.extend(other.refusals);
+        self.failures.extend(other.failures);
+    }
 }
 
 /// Checks the indexes of one collection. The tenants of all keys must be active.
@@ -171,7 +179,7 @@ impl<'a> IndexCheck<'a> {
     pub async fn look_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let (mut found, tenants) = (Findings::default(), keys.iter().map(|it| it.tenant.clone()));
         self.wait_for_queue(&tenants.collect()).await?;
-        self.examine(keys, &mut found).await?;
+        Box::pin(self.examine(keys, &mut found)).await?;
         found.misses.sort();
         Ok(found.misses)
     }
@@ -225,7 +233,9 @@ impl<'a> IndexCheck<'a> {
         }
         for some in keys.chunks(Mender::AT_ONCE) {
             self.session.stop.check()?;
-            let stuck = self.policy.run("index objects again", || mender.mend(some));
+            let stuck = self
+                .policy
+                .run("index objects again", || Box::pin(mender.mend(some)));
             done += some.len() - stuck.await?.len();
         }
         Ok(done)

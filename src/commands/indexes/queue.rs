@@ -80,13 +80,13 @@ impl IndexCheck<'_> {
         }
     }
 
-    /// How many vectors of these tenants wait for their index, in words; `None` if none do.
-    pub async fn queued(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<String>> {
+    /// How many vectors of these tenants wait for their index: `None` if none do, and 0 if their number is unknown.
+    pub async fn queued(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
         let Some(shards) = self.shards(tenants).await? else {
-            return Ok(self.is_indexing().await?.then(|| "some vectors".to_owned()));
+            return Ok(self.is_indexing().await?.then_some(0));
         };
         let left = Backlog::default().left_after(shards);
-        Ok((left > 0).then(|| counted(left, "vector")))
+        Ok((left > 0).then_some(left))
     }
 
     /// Returns once the vectors that are queued now are in their indexes. Fails with [`Kind::Exhausted`] if a queue stalls.
@@ -165,13 +165,14 @@ impl IndexCheck<'_> {
         Ok(())
     }
 
+    pub fn needs_training(&self) -> bool {
+        self.indexes.vectors.iter().any(|it| it.needs_training)
+    }
+
     /// Trains PQ and SQ. Without `ASYNC_INDEXING` only an update of the definition does that, and the shards refuse
     /// writes until it has ended. True if it was requested.
     pub async fn train(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let (name, began) = (&self.name, Instant::now());
-        if !self.indexes.vectors.iter().any(|it| it.needs_training) {
-            return Ok(false);
-        }
         if self
             .shards(tenants)
             .await?

@@ -33,6 +33,8 @@ pub struct Limits {
     pub(crate) replicas: Replicas,
     /// The addresses of the nodes of a copy's target.
     pub(crate) target_node_urls: Vec<String>,
+    /// True to end while the server still has vectors in its queue.
+    pub(crate) skips_index_wait: bool,
 }
 
 impl Default for Limits {
@@ -47,6 +49,7 @@ impl Default for Limits {
             parallel_collections: NonZeroU32::MIN,
             replicas: Replicas::default(),
             target_node_urls: Vec::new(),
+            skips_index_wait: false,
         }
     }
 }

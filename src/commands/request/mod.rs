@@ -148,6 +148,14 @@ impl Work {
         }
     }
 
+    /// False if the work depends on complete indexes.
+    pub fn may_skip_index_wait(&self) -> bool {
+        match self {
+            Work::Copy(all) => all.iter().all(|it| it.switch_alias.is_none()),
+            work => matches!(work, Work::Restore(_)),
+        }
+    }
+
     pub fn needs(&self) -> Needs {
         let either = |is_higher: bool, higher, lower| if is_higher { higher } else { lower };
         let mut needs = Needs {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::commands::backups::reading;
 use crate::commands::identity::check_address;
+use crate::commands::indexes;
 use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
@@ -24,12 +25,19 @@ pub(in crate::commands) async fn cancel(
     remove_target: bool,
 ) -> Result<()> {
     let state = &folder.state()?;
-    if !folder.obligations()?.is_empty() || !TenantRecord::all(&folder)?.is_empty() {
+    if indexes::has_nudges(&folder)?
+        || !folder.obligations()?.is_empty()
+        || !TenantRecord::all(&folder)?.is_empty()
+    {
         let client = server.client(Role::Target)?;
         check_address(session, state, &client)?;
         let kept =
             |name: &CollectionName| format!("the partly restored collection `{name}` is kept");
+        indexes::put_back(session, &client, &folder).await?;
         cancel_targets(session, &client, (&folder, state), (remove_target, kept)).await?;
+    }
+    if !remove_target {
+        indexes::warn_of_holes(session, &folder)?;
     }
     forget(Arc::new(folder), state, |folder| {
         remove(session, folder, state)

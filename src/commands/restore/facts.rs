@@ -25,6 +25,8 @@ pub(super) enum Stage {
     CheckConflicts,
     /// Create the tenants that are active throughout the job.
     CreateTenants,
+    /// Bring the objects to every replica, and make sure that searches find them.
+    MakeSearchable,
     /// Count the objects in the collection.
     Count,
     /// Compare the collection with the archive.
@@ -41,6 +43,7 @@ impl engine::Stage for Stage {
             Stage::Create => "create",
             Stage::CheckConflicts => "check conflicts",
             Stage::CreateTenants => "create tenants",
+            Stage::MakeSearchable => "make searchable",
             Stage::Count => "count",
             Stage::Verify => "verify",
             Stage::Settle => "settle",

@@ -8,7 +8,6 @@ use tokio::sync::OnceCell;
 use crate::archive::{Archive, ArchiveSource, Contents, Selection};
 use crate::commands::diff::{Change, Comparison, Difference, RestoredPart};
 use crate::commands::identity::replicas;
-use crate::commands::reconcile::InOrder;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::contents;
@@ -29,7 +28,6 @@ use crate::format::Shape;
 use crate::job;
 use crate::job::{Job, Lane};
 use crate::model::{Renames, Tenant};
-use crate::pipe::Source;
 use crate::weaviate::{
     Collection, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus, with_names,
 };
@@ -70,7 +68,7 @@ impl Member<'_> {
     }
 
     /// The restored part of the archive. The journal does not hold its ids and filters.
-    fn selection(&self, facts: &MemberFacts) -> Result<Selection> {
+    pub fn selection(&self, facts: &MemberFacts) -> Result<Selection> {
         Ok(Selection {
             ids: self.selection.ids.clone(),
             filters: self.selection.filters.clone(),
@@ -78,7 +76,7 @@ impl Member<'_> {
         })
     }
 
-    fn is_without_objects(&self) -> bool {
+    pub fn is_without_objects(&self) -> bool {
         self.request.skip_data || self.archive.header().contents == Contents::SchemaOnly
     }
 
@@ -109,13 +107,24 @@ impl Member<'_> {
         Ok(source.only(self.selection(facts)?))
     }
 
-    /// The sink that writes the objects without their references.
+    /// The sink that writes the objects without their references, whatever the target already has.
+    pub fn object_sink(&self, facts: &MemberFacts) -> Result<CollectionSink> {
+        let references = self.target.definition.reference_names()?;
+        let sink = self.target.sink(&facts.made()?.definition)?;
+        Ok(sink.requiring(Requirements::default().without(references)))
+    }
+
+    /// The sink that replaces the references of objects.
+    pub fn reference_sink(&self, facts: &MemberFacts) -> Result<ReferenceSink> {
+        self.target
+            .reference_sink(&facts.made()?.definition, &self.renames)
+    }
+
+    /// The sink of the first pass.
     pub fn sink(&self, job: &Job, facts: &MemberFacts) -> Result<ConflictSink> {
         let target = &self.target;
         let made = &facts.made()?.definition;
-        let sink = CollectionSink::new(target.client.clone(), made.clone(), target.guard.clone())?;
-        let references = target.definition.reference_names()?;
-        let sink = sink.requiring(Requirements::default().without(references));
+        let sink = self.object_sink(facts)?;
         let has_begun = |lane: &Lane| lane.seq > 0 || lane.intent.is_some();
         let mut lanes = job.lanes.iter().filter(|lane| lane.member == self.number);
         let sink = match lanes.any(has_begun) {
@@ -133,7 +142,7 @@ impl Member<'_> {
         };
         let with_vectors = self.request.moves_vectors(&self.archive);
         let existing = ExistingObjects::of(target, made, ours, with_vectors)?;
-        Ok(target.resolving(sink, existing))
+        target.resolving(sink, existing)
     }
 
     /// Refuses if an existing object differs, before anything is written.
@@ -165,12 +174,7 @@ impl Member<'_> {
         let source = self.archive.source().only(self.selection(facts)?);
         let source = ReferenceSource::new(source, job, self.number);
         let target = &self.target;
-        let sink = ReferenceSink::new(
-            target.client.clone(),
-            &facts.made()?.definition,
-            self.renames.clone(),
-            target.guard.clone(),
-        )?;
+        let sink = self.reference_sink(facts)?;
         let sink = match self.is_resumed {
             true => sink.after_an_earlier_run(),
             false => sink,
@@ -186,19 +190,11 @@ impl Member<'_> {
         })
     }
 
-    /// Checks that it is still the same collection and that every replica has the objects, and counts the objects of
-    /// each tenant.
+    /// Checks that it is still the same collection, and counts the objects of each tenant.
     pub async fn count(&self, facts: &mut MemberFacts) -> Result<()> {
         let target = &self.target;
         target.guard.check().await?;
         replicas::keep(self.session, &target.client, &target.folder)?;
-        if target.has_replicas() && !self.is_without_objects() {
-            let source = self.archive.source().only(self.selection(facts)?);
-            let policy = self.session.context().policy;
-            target
-                .spread_all(InOrder::of(&policy, &source, source.lanes()))
-                .await?;
-        }
         let mut inactive = Vec::from_iter(target.inactive_tenants().await?);
         if self.is_without_objects() {
             inactive.clear();

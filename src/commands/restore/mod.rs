@@ -17,6 +17,7 @@ mod references;
 mod report;
 mod request;
 mod retry;
+mod searchable;
 mod verb;
 
 use std::sync::Arc;
@@ -27,16 +28,16 @@ use tokio::sync::OnceCell;
 use super::backups::reading::ArchivesInUse;
 use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
 use super::identity::{Guard, check_address};
-use super::lookup;
 use super::question::{Question, Risk};
 use super::request::{RestoreOptions, Work};
 use super::server::Server;
 use super::session::{Claimed, Outcome, Running, Session};
 use super::target::{
-    self, Existing, Rules, Target, Wanted, Wording, check_lacks, check_modules, subject_of,
-    take_back_all, to_server, warn_of_erased,
+    self, Existing, Indexing, Rules, Target, Wanted, Wording, check_lacks, check_modules,
+    subject_of, take_back_all, to_server, warn_of_erased,
 };
 use super::verify::stage;
+use super::{indexes, lookup};
 use crate::archive::{Archive, Contents, Selection, TenantEntry};
 use crate::commands::permissions::{self, Step};
 use crate::commands::tenants::inactive::InactiveTenants;
@@ -350,6 +351,10 @@ impl Operation for RestoreOperation<'_> {
         .await
     }
 
+    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+        indexes::put_back(self.session, &self.client, &earlier.folder).await
+    }
+
     async fn plan(&mut self, _: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
         let group = self.look().await?;
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
@@ -531,6 +536,12 @@ fn verb<'a>(
                 session,
                 client: planned.client,
                 folder: folder.clone(),
+                indexing: Indexing::open(
+                    &client,
+                    folder,
+                    &planned.fitted.definition,
+                    planned.member,
+                )?,
                 inactive: InactiveTenants::open(client, guard.clone(), folder.clone())?,
                 guard,
                 name: planned.name,

@@ -54,6 +54,7 @@ impl Member<'_> {
             verdict = verdict.max(Verdict::Incomplete);
         }
         verdict = verdict.max(replicas::note(&self.target.folder, notes)?);
+        verdict = verdict.max(self.target.judge_searches(notes)?);
         if self.is_to_be_verified()? {
             let found = facts.verification()?;
             notes.extend(found.findings.iter().cloned());

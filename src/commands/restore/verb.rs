@@ -218,8 +218,12 @@ async fn run_one(
                 .prepare_tenants(facts.made()?, member.tenants(facts)?)
                 .await?;
         }
+        Stage::MakeSearchable => Box::pin(member.make_searchable(facts)).await?,
         Stage::Count => member.count(facts).await?,
         Stage::Verify if member.is_to_be_verified()? => {
+            if member.target.doubts_earlier_writes()? {
+                Box::pin(member.make_searchable(facts)).await?;
+            }
             facts.verify(member.verify(facts).await?);
         }
         Stage::Verify => {}
@@ -251,10 +255,15 @@ impl Verb for Restore<'_> {
     }
 
     fn after(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        let mut stages = vec![Stage::Count, Stage::Settle, Stage::Release];
+        let mut stages = vec![
+            Stage::MakeSearchable,
+            Stage::Count,
+            Stage::Settle,
+            Stage::Release,
+        ];
         if self.is_to_be_verified()? {
             // Also if a later run is the first to ask for it, after all other stages.
-            stages.insert(1, Stage::Verify);
+            stages.insert(2, Stage::Verify);
         }
         Ok(stages)
     }

@@ -11,6 +11,10 @@ use crate::journal::{Flag, Note, State};
 pub(in crate::commands) const SERVER_TIME: Note<i64> = Note::named("server time");
 /// How often the job was resumed.
 pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
+/// The job has taken the place of an unfinished one, whose writes may not be indexed.
+pub(in crate::commands) const REPLACES: Flag = Flag::named("replaces a job");
+/// True if the last run has `--no-wait-for-index`.
+pub(in crate::commands) const SKIPS_INDEX_WAIT: Note<bool> = Note::named("skips index wait");
 /// The id of the run that the job belongs to.
 pub(in crate::commands) const RUN: Note<String> = Note::named("run");
 /// The job has lost its journal and continues with an empty one. It may have changed more than that one says.

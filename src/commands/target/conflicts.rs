@@ -8,6 +8,7 @@ mod lookup;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use crate::commands::session::notes;
 use crate::commands::target::contents::Match;
 use crate::commands::target::{Rules, Target, Wording};
 use crate::count::{counted, grouped};
@@ -46,6 +47,8 @@ struct BatchConflicts {
     unsent: HashSet<Key>,
     /// Those among them whose references are not written either.
     left: Vec<Key>,
+    /// Those among them that an interrupted or failed write may have stored without indexing them.
+    doubted: Vec<Key>,
     /// Those among them that are reported.
     rejects: Vec<Reject>,
     /// The objects that are not written, for each tenant. A batch may hold a key twice.
@@ -54,10 +57,19 @@ struct BatchConflicts {
 
 impl Target<'_> {
     /// Adds the policy for existing objects to a sink.
-    pub fn resolving(&self, sink: CollectionSink, existing: ExistingObjects) -> ConflictSink {
+    pub fn resolving(
+        &self,
+        sink: CollectionSink,
+        existing: ExistingObjects,
+    ) -> Result<ConflictSink> {
         let rules = self.rules;
-        let resolver = rules.merge.then_some(Resolver { rules, existing });
-        ConflictSink { sink, resolver }
+        let began = notes::began(&self.folder.state()?)?;
+        let resolver = rules.merge.then_some(Resolver {
+            rules,
+            existing,
+            began,
+        });
+        Ok(ConflictSink { sink, resolver })
     }
 }
 
@@ -65,6 +77,8 @@ impl Target<'_> {
 struct Resolver {
     rules: Rules,
     existing: ExistingObjects,
+    /// The start of the job in Unix milliseconds. It has not written older objects.
+    began: i64,
 }
 
 /// What happens to an existing object.
@@ -87,6 +101,14 @@ impl Resolver {
         let mut found = BatchConflicts::default();
         for pair in self.existing.pairs(pages).await? {
             let decision = self.decide(&pair, is_repeated)?;
+            let may_be_ours = is_repeated && pair.theirs.times.updated >= self.began
+                || self
+                    .rules
+                    .retried_since
+                    .is_some_and(|since| pair.theirs.times.updated < since);
+            if may_be_ours && matches!(decision, Decision::Leave | Decision::Adopt) {
+                found.doubted.push(pair.key.clone());
+            }
             found.add(pair.key, decision);
         }
         Ok(found)
@@ -273,6 +295,7 @@ impl Sink for ConflictSink {
                 let objects = Arc::new(Masked(page.objects, Without(unsent.clone())));
                 self.sink.append(&mut sent, &Page { objects, ..page })?;
             }
+            sent.doubt(batch.found.doubted.drain(..));
             batch.batch = Some(sent);
         }
         let Some(sent) = &mut batch.batch else {

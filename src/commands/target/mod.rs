@@ -4,6 +4,7 @@
 //! This module does not know where definition, tenants and aliases come from. It changes only collections that are
 //! identified as the job's, and records temporary changes before it makes them.
 
+mod batch;
 mod compatibility;
 mod conflicts;
 mod contents;
@@ -11,6 +12,7 @@ mod created;
 mod creation;
 mod definition;
 mod existing;
+mod findability;
 mod group;
 mod left;
 mod modules;
@@ -19,6 +21,7 @@ mod properties;
 mod references;
 mod replicas;
 mod restart;
+mod searchable;
 mod tenants;
 mod windows;
 
@@ -32,6 +35,7 @@ use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
+pub(super) use batch::{Unwritten, apply_page};
 pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
 pub(super) use conflicts::{
     ConflictSink, ExistingObjects, FoundConflicts, refuse_conflict, refuse_conflicts,
@@ -52,6 +56,7 @@ pub(super) use plan::{ConflictCounts, describe_existence};
 pub(super) use properties::{Additions, check_merge};
 pub(super) use references::{BadReference, bad_reference};
 pub(super) use restart::{make_room, restart_questions};
+pub(super) use searchable::{Indexing, Writer};
 pub(super) use tenants::{Aliases, has_aliases};
 
 /// How messages name the end that the data comes from.
@@ -114,6 +119,7 @@ pub(super) struct Target<'a> {
     pub guard: Arc<Guard>,
     /// The tenants that are active only while the job works on them.
     pub inactive: Arc<InactiveTenants>,
+    pub indexing: Indexing,
     pub name: CollectionName,
     /// The wanted definition, with the target's name.
     pub definition: Definition,

@@ -34,6 +34,7 @@ pub struct CollectionEraser {
     portion: Mutex<Portion>,
     /// Objects that were updated later are kept. Unix milliseconds on the server's clock.
     updated_until: Option<i64>,
+    is_thorough: bool,
 }
 
 /// True if the whole server accepts no writes at the moment, so that no single object is the cause.
@@ -83,6 +84,7 @@ impl CollectionEraser {
             identity,
             portion: Mutex::default(),
             updated_until: None,
+            is_thorough: false,
         }
     }
 
@@ -92,6 +94,15 @@ impl CollectionEraser {
     pub fn sparing_updated_since(self, until: Option<i64>) -> Self {
         CollectionEraser {
             updated_until: until,
+            ..self
+        }
+    }
+
+    /// For a caller that does not look at what is left. A batch works through the index of ids, and a crash of the server
+    /// during a deletion leaves objects that it lacks (1.39). So if a batch misses any, all are deleted one by one.
+    pub(crate) fn thorough(self) -> Self {
+        CollectionEraser {
+            is_thorough: true,
             ..self
         }
     }
@@ -203,6 +214,11 @@ impl CollectionEraser {
                 format!("{} of {} were deleted", results.successful, results.matches)
             });
             return Err(not_all(&why));
+        }
+        if self.is_thorough && (results.matches as usize) < keys.len() {
+            for key in keys {
+                self.client.delete_object(&self.name, key).await?;
+            }
         }
         Ok(())
     }

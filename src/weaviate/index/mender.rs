@@ -88,6 +88,14 @@ impl Mender {
         Ok(earlier)
     }
 
+    /// The write has ended. A crash may bring the doubts back, which does no harm.
+    pub fn finish(&self, keys: &[Key]) {
+        let mut doubts = self.doubts.lock();
+        for key in keys {
+            doubts.unfinished.remove(key);
+        }
+    }
+
     /// Records nudges that are about to be sent in a batch.
     pub(in crate::weaviate) fn intend_nudges(&self, nudges: Vec<(Key, Nudge)>) -> Result<()> {
         let add = |doubts: &mut Doubts| {
@@ -98,8 +106,11 @@ impl Mender {
         self.record(add)
     }
 
-    /// These objects have their true values and are indexed. A crash may bring a doubt back, which does no harm.
-    pub fn settle<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> Result<()> {
+    /// These objects have their true values and are indexed.
+    pub(in crate::weaviate) fn settle<'k>(
+        &self,
+        keys: impl IntoIterator<Item = &'k Key>,
+    ) -> Result<()> {
         let mut doubts = self.doubts.lock();
         match keys.into_iter().filter(|key| doubts.settle(key)).count() {
             0 => Ok(()),

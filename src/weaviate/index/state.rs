@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
+use crate::weaviate::delete::eraser::is_closed;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::read_only::is_read_only;
@@ -110,6 +111,10 @@ impl Client {
         match flushed {
             Err(error) if error.reaction() == Reaction::Forbidden => Ok(false),
             Err(error) if is_read_only(error.message()) => Ok(false),
+            // A tenant is flushed when it is deactivated.
+            Err(error) if is_closed(&error) || error.message().contains("tenant not found") => {
+                Ok(true)
+            }
             flushed => flushed.map(|_| true),
         }
     }

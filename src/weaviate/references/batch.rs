@@ -38,6 +38,8 @@ pub(super) struct Object {
     pub links: Links,
     pub state: State,
     pub centroids: Computation,
+    /// True if a write of its references had an unknown outcome.
+    pub is_doubted: bool,
     pub suspicion: Suspicion,
     /// How many times the references differed when they were read back.
     differences: u32,
@@ -52,6 +54,7 @@ impl Object {
             },
             links,
             centroids: Computation::Due,
+            is_doubted: false,
             suspicion: Suspicion::default(),
             differences: 0,
         }
@@ -113,7 +116,10 @@ impl ReferenceBatch {
 
     pub(super) fn add(&mut self, links: Links) {
         if !(links.lists.is_empty() && links.faults.is_empty()) {
-            self.objects.push(Object::new(links));
+            self.objects.push(Object {
+                is_doubted: self.is_repeated,
+                ..Object::new(links)
+            });
         }
     }
 

@@ -9,6 +9,7 @@ mod batch;
 mod calls;
 mod centroids;
 mod definition;
+mod doubts;
 mod links;
 mod read_back;
 mod sink;

@@ -19,6 +19,7 @@ use crate::pipe::{Appetite, Applied, Page, Portion, Sink};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::http::client::Client;
+use crate::weaviate::index::mender::Mender;
 use crate::weaviate::references::batch::{Computation, Object, ReferenceBatch, State};
 use crate::weaviate::references::calls::Answer;
 use crate::weaviate::references::links::{Gatherer, Links, ReferenceProperties};
@@ -40,7 +41,8 @@ pub struct ReferenceSink {
     centroids: Centroids,
     renames: Renames,
     identity: Arc<dyn Recognise>,
-    are_new: bool,
+    pub(super) are_new: bool,
+    pub(super) mender: Option<Arc<Mender>>,
     /// True if an earlier run worked on the same objects.
     is_resumed: bool,
     /// True to keep references that were not written by an earlier job.
@@ -70,6 +72,7 @@ impl ReferenceSink {
             renames,
             identity,
             are_new: false,
+            mender: None,
             is_resumed: false,
             keeps_others: false,
             portion: Mutex::default(),
@@ -107,6 +110,14 @@ impl ReferenceSink {
         }
     }
 
+    /// Has the objects of writes in doubt indexed again. Computing a centroid again does that by itself.
+    pub(crate) fn mending_with(self, mender: Arc<Mender>) -> Self {
+        ReferenceSink {
+            mender: self.centroids.vectors.is_empty().then_some(mender),
+            ..self
+        }
+    }
+
     async fn write(&self, batch: &mut ReferenceBatch) -> Result<()> {
         if self.keeps_others {
             batch.forget_what_is_new();
@@ -120,7 +131,7 @@ impl ReferenceSink {
             self.append_all(batch).await?;
         }
         let is_open = |object: &Object| object.state != State::Settled;
-        while batch.objects.iter().any(is_open) {
+        while batch.objects.iter().any(is_open) || self.mend(&mut batch.objects).await? {
             self.replace_all(batch).await?;
             self.read_back(&mut batch.objects).await?;
         }
@@ -189,6 +200,9 @@ impl ReferenceSink {
                 Ok(failures) => failures.into_iter(),
                 Err(error) if is_refused(&error) => continue,
                 Err(error) => {
+                    chosen
+                        .iter()
+                        .for_each(|at| batch.objects[*at].is_doubted = true);
                     if error.is_time_out() {
                         self.portion.lock().halve(count, began.elapsed());
                     }
@@ -233,6 +247,7 @@ impl ReferenceSink {
             let Err(error) = self.replace_lists(object).await else {
                 continue;
             };
+            object.is_doubted = true;
             let is_certain = object.suspicion.grows_certain(&error);
             if !(is_certain && self.takes_others(batch, index).await) {
                 return Err(error);

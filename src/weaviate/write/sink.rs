@@ -239,7 +239,7 @@ impl CollectionSink {
     }
 
     async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
-        let displaced = self.displace(batch, &range).await?;
+        let displaced = Box::pin(self.displace(batch, &range)).await?;
         let outcomes = self.store(&mut batch.request, &range, false).await;
         if outcomes.as_ref().is_err_and(Error::is_transient) {
             batch.doubt_range(range.clone());
@@ -411,7 +411,7 @@ impl Sink for CollectionSink {
         if self.identity.wants_written() {
             self.identity.wrote(batch.accepted()).await?;
         }
-        self.mend_the_rest(batch).await?;
+        Box::pin(self.mend_the_rest(batch)).await?;
         Ok(applied(batch, self.counts_tenants))
     }
 

@@ -1,15 +1,15 @@
-//! Writes and deletes batches outside of the lanes. A repetition changes nothing, so they need no intent.
+//! Copies and deletes batches outside of the lanes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::copy::changes::{ALTERED, Comparison};
 use crate::commands::copy::member::{Definitions, Member};
+use crate::commands::target::{Unwritten, apply_page};
 use crate::error::Result;
-use crate::job::{Bounds, Cursor, Lane};
+use crate::job::Cursor;
 use crate::model::Key;
-use crate::pipe::{Masked, Nothing, Page, PropertiesOf, Reject, Sink};
-use crate::retry::Policy;
+use crate::pipe::{Nothing, Page, Reject};
 use crate::weaviate::{CollectionEraser, CollectionSink, Effect, ReferenceSink};
 
 /// Reads changed objects and writes them, by the current definitions of both ends.
@@ -60,34 +60,12 @@ impl Copier {
     pub async fn write(&self, member: &Member<'_>, page: Page) -> Result<Copied> {
         let policy = &self.comparison.policy;
         let mut written = page.times()?;
-        let mut refused = apply(policy, &self.objects, &page).await?;
-        let mut rejected: BTreeSet<&Key> = refused.iter().map(|it| &it.key).collect();
-        let unlinked = match &self.references {
-            Some(sink) => {
-                let stored = page.keys.iter().map(|key| !rejected.contains(key));
-                let objects =
-                    Arc::new(Masked(page.objects.clone(), PropertiesOf(stored.collect())));
-                apply(
-                    policy,
-                    sink,
-                    &Page {
-                        objects,
-                        ..page.clone()
-                    },
-                )
-                .await?
-            }
-            None => Vec::new(),
-        };
-        let stored = written
-            .iter()
-            .map(|(key, _)| key)
-            .filter(|key| !rejected.contains(key));
-        member
-            .target
-            .spread(stored.cloned().collect(), Effect::Written)
-            .await?;
-        rejected.extend(unlinked.iter().map(|it| &it.key));
+        let sinks = (&self.objects, self.references.as_ref());
+        let Unwritten {
+            mut refused,
+            unlinked,
+        } = member.target.write(policy, sinks, &page).await?;
+        let rejected: BTreeSet<&Key> = refused.iter().chain(&unlinked).map(|it| &it.key).collect();
         written.retain(|(key, _)| !rejected.contains(key));
         if self.verifies && !written.is_empty() {
             let mut keys: Vec<Key> = written.iter().map(|(key, _)| key.clone()).collect();
@@ -130,27 +108,12 @@ impl Copier {
         };
         if !page.keys.is_empty() {
             let (client, name) = (target.client.clone(), target.name.clone());
-            let eraser = CollectionEraser::new(client, name, target.guard.clone());
-            let stuck = apply(&self.comparison.policy, &eraser, &page).await?;
+            let eraser = CollectionEraser::new(client, name, target.guard.clone()).thorough();
+            let stuck = apply_page(&self.comparison.policy, &eraser, &page).await?;
             page.keys
                 .retain(|key| stuck.iter().all(|it| it.key != *key));
             target.spread(page.keys.clone(), Effect::Deleted).await?;
         }
         Ok(page.keys)
     }
-}
-
-/// Writes one batch, with retries. Returns the rejected objects.
-async fn apply<K: Sink>(policy: &Policy, sink: &K, page: &Page) -> Result<Vec<Reject>> {
-    let mut batch = sink.begin(&Lane::alone(Bounds::ALL_KEYS));
-    sink.append(&mut batch, page)?;
-    let mut tries = policy.tries("store a batch");
-    let applied = loop {
-        match sink.apply(&mut batch).await {
-            Ok(applied) => break applied,
-            Err(error) => tries.pause(error).await?,
-        }
-    };
-    policy.progress.touch();
-    Ok(applied.rejects)
 }

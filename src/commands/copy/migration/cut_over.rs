@@ -110,6 +110,8 @@ async fn move_the_rest(
             *earlier = member.last_result(facts)?;
         }
         if earlier.is_none() {
+            // The long wait for the index comes before the passes and the block.
+            member.make_searchable(job, facts).await?;
             rounds.members.push(CatchUp::new(member, facts)?);
         }
     }
@@ -143,6 +145,8 @@ async fn copy_last_changes(
     }
     let mut is_incomplete = false;
     for passes in &rounds.members {
+        passes.member.make_searchable(job, passes.facts).await?;
+        is_incomplete |= !passes.member.target.is_searchable()?;
         is_incomplete |=
             passes.is_stuck || !passes.member.lost_anyway(job, passes.facts)?.is_empty();
     }
@@ -179,6 +183,19 @@ async fn copy_last_changes(
         }
         rounds.until_small().await?;
     };
+    if switches_aliases(&first.target.folder.state()?) {
+        let indexed = tokio::time::timeout(
+            at_most.saturating_sub(began.elapsed()),
+            index_last_changes(job, &rounds),
+        );
+        let late = |_| {
+            too_slow(&format!(
+                "the last changes were not indexed within {}",
+                words(at_most)
+            ))
+        };
+        indexed.await.map_err(late)??;
+    }
     for member in &members {
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
@@ -210,6 +227,19 @@ async fn copy_last_changes(
         .into_iter()
         .map(|done| CutOver { blocked_ms, ..done })
         .collect())
+}
+
+/// Refuses unless searches find what was copied during the block.
+async fn index_last_changes(job: &Job, rounds: &Rounds<'_>) -> Result<()> {
+    for CatchUp { member, facts, .. } in &rounds.members {
+        member.make_searchable(job, facts).await?;
+        let mut notes = Vec::new();
+        if member.target.judge_searches(&mut notes)? != Verdict::Complete {
+            return Err(Error::new(Kind::Difference, notes.join("; "))
+                .with_kept("the source accepts writes, and no alias was changed"));
+        }
+    }
+    Ok(())
 }
 
 /// No alias will be switched, so there is no reason to block writes.
@@ -306,6 +336,7 @@ pub(in crate::commands::copy) async fn switch_aliases(
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.lost_anyway(job, facts)?.is_empty();
+        is_complete &= member.target.is_searchable()?;
         is_complete &= member.assurance().verdict()? == Verdict::Complete;
         if member.is_to_be_verified()? {
             is_complete &= facts.verification()?.verdict == Verdict::Complete;

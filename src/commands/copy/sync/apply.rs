@@ -13,6 +13,7 @@ use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::sync::activation::{Activated, Window, names, windows};
 use crate::commands::copy::sync::scan::Scan;
+use crate::commands::copy::sync::searchable::SyncedObjects;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::identity::replicas;
@@ -24,6 +25,7 @@ use crate::count::{counted, some_of};
 use crate::engine::RateLimiter;
 use crate::error::{Reaction, Result};
 use crate::event::Event;
+use crate::job::Verdict;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Page, Reject, Selection};
 use crate::sync::Mutex;
@@ -58,7 +60,11 @@ pub(super) async fn follow_objects(group: &[Follower<'_>]) -> Result<()> {
             for (follower, done) in group.iter().zip(&mut activated) {
                 follower.activate(&window, has_references, done).await?;
             }
-            follow_window(group, &window).await
+            follow_window(group, &window).await?;
+            for follower in group {
+                follower.make_searchable(&window).await?;
+            }
+            Ok(())
         };
         let mut outcome = outcome.await;
         for (follower, done) in group.iter().zip(activated) {
@@ -105,7 +111,7 @@ impl<'a> Follower<'a> {
     pub async fn begin(
         member: &'a Member<'a>,
         mut standby: Standby<'a>,
-        scan: Scan,
+        mut scan: Scan,
         done: &'a mut Synced,
     ) -> Result<Self> {
         let doing = format!("copy what was changed in `{}`", member.request.collection);
@@ -136,6 +142,10 @@ impl<'a> Follower<'a> {
             let pair = standby.tenants.entry(tenant.clone());
             pair.and_modify(|it| it.standby = Some(TenantStatus::Hot));
         }
+        if member.target.doubts_earlier_writes()? {
+            scan.tenants
+                .extend(standby.tenants_where(|it| it.treatment == Treatment::Follow));
+        }
         done.deleted += scan.counts.in_deleted_tenants;
         done.tenants_created += created.len() as u64;
         done.tenants_deleted += deleted.len() as u64;
@@ -149,6 +159,28 @@ impl<'a> Follower<'a> {
             standby,
             scan,
         })
+    }
+
+    /// Looks at what this run has copied; after an interrupted sync and with `--verify`, at the whole standby.
+    async fn make_searchable(&self, window: &Window) -> Result<()> {
+        let (target, standby) = (&self.member.target, &self.standby);
+        let tenants = standby.tenants_in(window, |tenant, _| self.scan.tenants.contains(tenant));
+        if tenants.is_empty() {
+            return Ok(());
+        }
+        let keys = if target.doubts_earlier_writes()? {
+            &standby.record.standby
+        } else {
+            &self.scan.changed
+        };
+        let synced = SyncedObjects {
+            standby,
+            comparison: &self.copier.comparison,
+            keys,
+        };
+        target
+            .make_searchable_in(&synced, &BTreeSet::from_iter(tenants))
+            .await
     }
 
     fn batch_size(&self) -> usize {
@@ -411,7 +443,8 @@ impl<'a> Follower<'a> {
             ));
         }
         let rejected = std::mem::take(&mut *self.rejected.lock());
-        if rejected.is_empty() && left_out.is_empty() {
+        let searches = member.target.judge_searches(&mut Vec::new())?;
+        if rejected.is_empty() && left_out.is_empty() && searches == Verdict::Complete {
             self.standby.record.about.synced = Some(self.standby.started);
         }
         self.standby.record.save()?;

@@ -8,6 +8,7 @@ mod activation;
 mod apply;
 pub(super) mod record;
 mod scan;
+mod searchable;
 mod standby;
 mod tenants;
 

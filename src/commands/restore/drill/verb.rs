@@ -1,7 +1,6 @@
 //! The stages that a drill adds to those of a restore, and its verdict.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -22,15 +21,10 @@ use crate::event::Event;
 use crate::job::{Job, Pass, Summary, Verdict};
 use crate::weaviate::Client;
 
-/// The time between two questions whether the vector index is complete.
-const INDEX_PAUSE: Duration = Duration::from_millis(250);
-/// An index counts as stuck if it takes this many times as long as the writes, and longer than `--retry-for`.
-const INDEX_PATIENCE: f64 = 100.0;
-
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
     Restore(facts::Stage),
-    /// Wait until every vector is in its index, and take the time.
+    /// Take the time, now that every vector is in its index.
     Index,
     /// Measure the recall of each vector index.
     Search,
@@ -83,34 +77,6 @@ pub(super) struct Drill<'a> {
 impl Drill<'_> {
     fn seconds(&self) -> Result<f64> {
         seconds_spent(&self.restore.folder.state()?, Some(Timestamp::now()))
-    }
-
-    /// A server with `ASYNC_INDEXING` acknowledges an object before a search can find it.
-    async fn wait_for_indexes(&self) -> Result<()> {
-        let (session, began) = (self.session, Instant::now());
-        let by_size = Duration::try_from_secs_f64(self.seconds()? * INDEX_PATIENCE);
-        let patience = session.policy.patience;
-        let patience = patience.map(|it| it.max(by_size.unwrap_or_default()));
-        for member in &self.restore.members {
-            let (name, mut is_said) = (&member.target.name, false);
-            while self.client.is_indexing(name).await? {
-                if !std::mem::replace(&mut is_said, true) {
-                    let doing = "wait for the vector index";
-                    session.reporter.event(&Event::Stage { doing });
-                }
-                if patience.is_some_and(|patience| began.elapsed() > patience) {
-                    let waited = Duration::from_secs(began.elapsed().as_secs());
-                    let waited = humantime::format_duration(waited);
-                    let message =
-                        format!("the vector index of `{name}` is not complete after {waited}");
-                    return Err(Error::new(Kind::Exhausted, message)
-                        .with_hint("look at the server's log, or pass a longer --retry-for"));
-                }
-                session.stop.check()?;
-                tokio::time::sleep(INDEX_PAUSE).await;
-            }
-        }
-        Ok(())
     }
 
     async fn search(&self, facts: &RestoreFacts) -> Result<Vec<Vec<Recall>>> {
@@ -267,6 +233,7 @@ impl Verb for Drill<'_> {
     /// deactivated. Nothing is released, because the collections never belong to the user.
     fn after(&self, _: &DrillFacts) -> Result<Vec<Stage>> {
         Ok(vec![
+            Stage::Restore(facts::Stage::MakeSearchable),
             Stage::Restore(facts::Stage::Count),
             Stage::Index,
             Stage::Restore(facts::Stage::Verify),
@@ -283,11 +250,12 @@ impl Verb for Drill<'_> {
 
     async fn run(&self, stage: Stage, job: &Job, mut facts: DrillFacts) -> Result<DrillFacts> {
         match stage {
+            // A job of an earlier release may be deleting its collections already.
+            Stage::Restore(_) if RECORDED.is_in(&self.restore.folder.state()?) => {}
             Stage::Restore(stage) => {
                 facts.restore = self.restore.run(stage, job, facts.restore).await?;
             }
             Stage::Index => {
-                self.wait_for_indexes().await?;
                 facts.restore_seconds = Some((self.seconds()? * 1e3).round() / 1e3);
             }
             Stage::Search => facts.recalls = Some(self.search(&facts.restore).await?),

@@ -1,0 +1,156 @@
+//! What the last stage needs from a copy: the keys that it has copied, and single objects once more.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::sync::OnceCell;
+
+use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::member::Member;
+use crate::commands::copy::migration::batch::Copier;
+use crate::commands::key_merge::KeyStream;
+use crate::commands::pages::Pages;
+use crate::commands::session::Running;
+use crate::commands::target::Writer;
+use crate::commands::versions::{Version, Versions};
+use crate::error::{Error, Kind, Result};
+use crate::job::{Bounds, Job};
+use crate::model::{Key, Tenant};
+use crate::pipe::{Budget, Reject, Selection};
+use crate::weaviate::{ReadPlan, Wanted};
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+/// The number of objects that are read by their ids at once.
+const BY_ID: usize = 100;
+
+impl Member<'_> {
+    /// Returns once searches find what was copied so far.
+    pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+        let copied = CopiedObjects {
+            member: self,
+            facts,
+            accepted: job.tally_of(self.number).accepted,
+            keys: OnceCell::new(),
+        };
+        let tenants = BTreeSet::from_iter(
+            self.copied(facts)?
+                .iter()
+                .map(|it| self.request.tenant_in_target(it)),
+        );
+        self.target
+            .make_searchable(&copied, self.request.merge.then_some(tenants))
+            .await
+    }
+}
+
+struct CopiedObjects<'a> {
+    member: &'a Member<'a>,
+    facts: &'a MemberFacts,
+    accepted: u64,
+    keys: OnceCell<Versions>,
+}
+
+impl CopiedObjects<'_> {
+    /// The recorded keys. A power failure or another machine may lack some; then the source is listed, too.
+    async fn read_keys(&self) -> Result<Versions> {
+        let (member, versions) = (self.member, self.member.versions()?);
+        let (keys, mut recorded, mut count) = (
+            member.target.key_file("written")?,
+            versions.between(None, None),
+            0,
+        );
+        let mut some = Vec::new();
+        while let Some((key, _)) = recorded.next().await? {
+            some.push(key);
+            count += 1;
+            if some.len() == PAGE.objects as usize {
+                keys.set(&std::mem::take(&mut some), Version::Uncertain)?;
+            }
+        }
+        keys.set(&some, Version::Uncertain)?;
+        if count < self.accepted {
+            let plan = ReadPlan::choose(&member.source, &member.source_definition, Wanted::Keys)?;
+            let now = member
+                .source_tenants(self.facts, &self.facts.followed_tenants())
+                .await?;
+            let mut tenants = member.copied(self.facts)?;
+            tenants.retain(|it| {
+                now.active.binary_search(it).is_ok() || member.seen.to_activate.contains(it)
+            });
+            let (source, policy) = (
+                member.source(&tenants, plan).without_counts(),
+                member.session.context().policy,
+            );
+            let mut pages = Pages::of(&policy, "list ids", &source, vec![Bounds::ALL_KEYS], PAGE);
+            while let Some(page) = pages.next().await? {
+                keys.set(&page.keys, Version::Uncertain)?;
+            }
+        }
+        keys.set(
+            &Vec::from_iter(member.rejected(self.facts)?),
+            Version::Deleted,
+        )?;
+        Ok(keys)
+    }
+
+    /// Copies those of these objects that the source still has. Returns the rejected ones.
+    async fn copy(&self, keys: &[Key]) -> Result<Vec<Reject>> {
+        let (member, now, mut results) =
+            (self.member, self.member.definitions().await?, Vec::new());
+        let copier = Copier::new(member, &now, member.comparison(&now, &[])?)?;
+        let active = member
+            .source_tenants(self.facts, &self.facts.followed_tenants())
+            .await?
+            .active;
+        let mut readable = keys.to_vec();
+        readable
+            .retain(|key| active == [Tenant::NONE] || active.binary_search(&key.tenant).is_ok());
+        for some in readable.chunks(BY_ID) {
+            results.push(Box::pin(copier.copy(member, some)).await?);
+        }
+        let tenants = BTreeSet::from_iter(keys.iter().map(|key| key.tenant.clone()));
+        let inactive = Vec::from_iter(&tenants & &member.seen.to_activate);
+        if !inactive.is_empty() {
+            let wanted = Arc::new(Selection {
+                objects: Some(keys.iter().cloned().collect()),
+                ..Selection::default()
+            });
+            let source = member.source(&inactive, member.seen.plan).without_counts();
+            let (policy, all) = (&copier.comparison.policy, vec![Bounds::ALL_KEYS]);
+            let mut pages = Pages::of(policy, "read objects", &source, all, PAGE);
+            while let Some(page) = pages.next().await? {
+                results.push(Box::pin(copier.write(member, wanted.of(page)?)).await?);
+            }
+        }
+        Ok(results
+            .into_iter()
+            .flat_map(|it| [it.refused, it.unlinked])
+            .flatten()
+            .collect())
+    }
+}
+
+impl Writer for CopiedObjects<'_> {
+    fn written(&self) -> Running<'_, &Versions> {
+        Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
+    }
+
+    fn is_alone(&self) -> bool {
+        self.facts.cut_over_done().is_none() && self.facts.is_switched().is_none()
+    }
+
+    fn write_again<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+        Box::pin(async move {
+            // The second time, the objects that they refer to are there.
+            if self.copy(keys).await?.is_empty() {
+                return Ok(());
+            }
+            let Some(Reject { key, reason }) = self.copy(keys).await?.pop() else {
+                return Ok(());
+            };
+            self.member.versions()?.set(keys, Version::Uncertain)?;
+            let message = format!("cannot write object {key} again: {reason}");
+            Err(Error::new(Kind::Difference, message).with_hint("start over with --restart"))
+        })
+    }
+}

@@ -1,0 +1,40 @@
+//! What the last stage needs from a sync: the keys to check, and a record that knows the mended objects as its own.
+
+use crate::commands::copy::changes::{Comparison, GROUP};
+use crate::commands::copy::sync::standby::Standby;
+use crate::commands::session::Running;
+use crate::commands::target::Writer;
+use crate::commands::versions::{Version, Versions};
+use crate::model::Key;
+
+pub(super) struct SyncedObjects<'a> {
+    pub standby: &'a Standby<'a>,
+    pub comparison: &'a Comparison,
+    pub keys: &'a Versions,
+}
+
+impl Writer for SyncedObjects<'_> {
+    fn written(&self) -> Running<'_, &Versions> {
+        Box::pin(async { Ok(self.keys) })
+    }
+
+    fn is_alone(&self) -> bool {
+        false
+    }
+
+    /// With these intents, the next scan accepts the same contents with another update time.
+    fn before_mending<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+        Box::pin(async move {
+            for some in keys.chunks(GROUP) {
+                let found = self
+                    .standby
+                    .read_own(self.comparison, some)
+                    .await?
+                    .into_iter();
+                let intents = found.map(|(key, it)| (key, Version::Updated(it.fingerprint())));
+                self.standby.record.intend(intents.collect())?;
+            }
+            Ok(())
+        })
+    }
+}

@@ -1,0 +1,126 @@
+//! What the last stage needs from a restore: the keys of its archive, and single objects once more.
+
+use std::collections::BTreeSet;
+
+use tokio::sync::OnceCell;
+
+use crate::archive::Selection;
+use crate::commands::identity::replicas;
+use crate::commands::pages::Pages;
+use crate::commands::reconcile;
+use crate::commands::restore::facts::MemberFacts;
+use crate::commands::restore::member::Member;
+use crate::commands::session::Running;
+use crate::commands::target::Writer;
+use crate::commands::versions::{Version, Versions};
+use crate::error::{Error, Kind, Result};
+use crate::model::{Key, Tenant};
+use crate::pipe::{Budget, Source};
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+
+impl Member<'_> {
+    /// Returns once every replica has the objects, and searches find them.
+    pub(super) async fn make_searchable(&self, facts: &MemberFacts) -> Result<()> {
+        if self.is_without_objects() {
+            return Ok(());
+        }
+        let (target, keys) = (&self.target, OnceCell::new());
+        let restored = Restored {
+            member: self,
+            facts,
+            keys,
+        };
+        if target.has_replicas() {
+            target.guard.check().await?;
+            replicas::keep(self.session, &target.client, &target.folder)?;
+            target
+                .spread_all(restored.written().await?.between(None, None))
+                .await?;
+        }
+        let tenants = match &self.request.retry {
+            Some(retry) => retry.objects.iter().map(|key| key.tenant.clone()).collect(),
+            None => BTreeSet::from_iter(
+                self.tenants(facts)?
+                    .iter()
+                    .map(|it| Tenant::named(&it.name)),
+            ),
+        };
+        target.make_searchable(&restored, Some(tenants)).await
+    }
+}
+
+struct Restored<'a> {
+    member: &'a Member<'a>,
+    facts: &'a MemberFacts,
+    keys: OnceCell<Versions>,
+}
+
+impl Restored<'_> {
+    async fn read_keys(&self) -> Result<Versions> {
+        let (member, policy) = (self.member, self.member.session.context().policy);
+        let rejected = reconcile::read_rejected(&member.target.folder, member.number)?;
+        let source = member.archive.source().only(member.selection(self.facts)?);
+        let mut pages = Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
+        let keys = member.target.key_file("written")?;
+        while let Some(mut page) = pages.next().await? {
+            member.session.stop.check()?;
+            page.keys.retain(|key| !rejected.contains(key));
+            keys.set(&page.keys, Version::Uncertain)?;
+        }
+        Ok(keys)
+    }
+}
+
+impl Writer for Restored<'_> {
+    fn written(&self) -> Running<'_, &Versions> {
+        Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
+    }
+
+    fn write_again<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+        Box::pin(async move {
+            let (member, policy) = (self.member, self.member.session.context().policy);
+            let source = member.archive.source().only(Selection {
+                objects: Some(keys.iter().cloned().collect()),
+                ..member.selection(self.facts)?
+            });
+            let (objects, references) = (
+                member.object_sink(self.facts)?,
+                member.reference_sink(self.facts)?,
+            );
+            // All objects come first, because they may refer to each other.
+            let mut passes = vec![None];
+            passes.extend(member.has_references()?.then_some(Some(&references)));
+            for references in passes {
+                let mut pages =
+                    Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
+                while let Some(page) = pages.next().await? {
+                    if page.keys.is_empty() {
+                        continue;
+                    }
+                    let left = member
+                        .target
+                        .write(&policy, (&objects, references), &page)
+                        .await?;
+                    if let Some(reject) = left.unlinked.first() {
+                        // So the next run finds it missing, and does not take it for complete.
+                        for it in &left.unlinked {
+                            member
+                                .target
+                                .client
+                                .delete_everywhere(&member.target.name, &it.key)
+                                .await?;
+                        }
+                        let message = format!(
+                            "cannot write object {} again: {}",
+                            reject.key, reject.reason
+                        );
+                        return Err(Error::new(Kind::Difference, message)
+                            .with_hint("start over with --restart"));
+                    }
+                }
+            }
+            Ok(())
+        })
+    }
+}

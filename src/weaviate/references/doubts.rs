@@ -1,0 +1,46 @@
+//! Has references indexed again after a write with an unknown outcome.
+//!
+//! A cut connection does no harm. After a crash of the server, references may be stored that no filter finds, and writing
+//! the same list again does not change that (1.39).
+
+use crate::error::Result;
+use crate::model::Key;
+use crate::weaviate::index::mender::Mender;
+use crate::weaviate::references::batch::{Object, State};
+use crate::weaviate::references::links::List;
+use crate::weaviate::references::sink::ReferenceSink;
+
+impl ReferenceSink {
+    /// Mends the objects in doubt, whose references must be complete. A new object without a vector loses its references
+    /// instead: true if some must be written again.
+    pub(super) async fn mend(&self, objects: &mut [Object]) -> Result<bool> {
+        let (Some(mender), mut is_open) = (&self.mender, false) else {
+            return Ok(false);
+        };
+        let doubted = objects
+            .iter_mut()
+            .filter(|it| it.is_doubted && it.links.faults.is_empty());
+        let mut doubted: Vec<&mut Object> = doubted.collect();
+        for some in doubted.chunks_mut(Mender::AT_ONCE) {
+            let keys: Vec<Key> = some.iter().map(|it| it.links.key.clone()).collect();
+            let stuck = Box::pin(mender.mend(&keys)).await?;
+            mender.note_unmended(if self.are_new { 0 } else { stuck.len() })?;
+            for object in some {
+                if self.are_new && stuck.contains(&object.links.key) {
+                    (object.state, is_open) = (State::Replacing(0), true);
+                    for List { property, .. } in &object.links.lists {
+                        let empty = List {
+                            property: property.clone(),
+                            targets: Vec::new(),
+                        };
+                        self.client
+                            .replace_references(&self.name, &object.links.key, &empty)
+                            .await?;
+                    }
+                }
+                object.is_doubted = false;
+            }
+        }
+        Ok(is_open)
+    }
+}
