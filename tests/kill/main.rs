@@ -2,5 +2,6 @@
 //! The result must be that of an undisturbed run.
 
 mod moments;
+mod searches;
 mod signals;
 mod verify;
