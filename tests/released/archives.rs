@@ -3,7 +3,7 @@
 use elysiactl::catalog;
 use elysiactl::storage::Local;
 
-use crate::{RELEASES, copy_folder, entries, released, server};
+use crate::{RELEASES, copy_folder, entries, id, released, server};
 
 #[test]
 fn archives_of_every_release_are_verified_and_restored() {
@@ -22,7 +22,36 @@ fn archives_of_every_release_are_verified_and_restored() {
             world.assert_equal("Article", &format!("Copy{count}"));
         }
     }
-    assert_eq!(count, 14);
+    assert_eq!(count, 22);
+}
+
+#[test]
+fn released_bases_and_differentials_are_restored_plain_and_encrypted() {
+    for folder in ["plain", "encrypted"] {
+        let world = server(&released("server.json"));
+        copy_folder(
+            &released("91d56b5f/differentials"),
+            world.path(),
+            &|_, _| {},
+        );
+        let archives = world.archives(folder);
+        assert_eq!(archives.len(), 2, "{archives:?}");
+        for archive in archives {
+            let name = if archive.contains("_diff") {
+                "Copy"
+            } else {
+                "Base"
+            };
+            let archive = format!("{folder}/{archive} --decrypt-with test.key");
+            world.run(&format!("col verify {archive}")).with(0);
+            world
+                .run(&format!("col restore {archive} --name {name}"))
+                .with(0);
+        }
+        world.assert_equal("Article", "Copy");
+        let has = |number| world.store().object("Base", "", id(number)).is_some();
+        assert!(has(99) && !has(1));
+    }
 }
 
 #[test]

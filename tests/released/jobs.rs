@@ -1,13 +1,12 @@
 //! Jobs that a release left unfinished reach the end that the release itself reached, or are cancelled.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use elysiactl::sandbox::Store;
 use serde_json::Value;
 use support::program::{Ended, World};
 
-use crate::{Collection, copy_folder, entries, id, read, released, server};
+use crate::{Collection, entries, id, read, released, server, unpack};
 
 /// A killed job, with its files and its server as they were.
 struct KilledJob {
@@ -23,22 +22,7 @@ impl KilledJob {
     fn of(folder: &Path) -> KilledJob {
         let world = server(&folder.join("killed.json"));
         let replacements = replacements(&world, &Collection::all_in(&folder.join("killed.json")));
-        let state = world.state_dir();
-        copy_folder(&folder.join("files"), world.path(), &|path, content| {
-            let ending = path.extension().unwrap_or_default();
-            if ending == "packed" {
-                let packed = std::mem::take(content);
-                let mut reader = flate2::read::GzDecoder::new(packed.as_slice());
-                reader.read_to_end(content).unwrap();
-                path.set_extension("");
-            } else if ending == "lease" || ending == "json" && path.starts_with(&state) {
-                let mut text = String::from_utf8(std::mem::take(content)).unwrap();
-                for (then, now) in &replacements {
-                    text = text.replace(then, now);
-                }
-                *content = text.into_bytes();
-            }
-        });
+        unpack(&folder.join("files"), world.path(), &replacements);
         KilledJob {
             id: world.unfinished().expect("an unfinished job"),
             words: read(&folder.join("command.txt")),
@@ -104,7 +88,7 @@ impl KilledJob {
 }
 
 /// What differs between the recording and this world: placeholders, names of shards and creation times.
-fn replacements(world: &World, collections: &[Collection]) -> Vec<(String, String)> {
+pub fn replacements(world: &World, collections: &[Collection]) -> Vec<(String, String)> {
     let now = jiff::Timestamp::now();
     let mut all = Vec::new();
     for collection in collections {
@@ -176,6 +160,29 @@ fn jobs_of_74c35ea_are_continued_by_their_command() {
 #[test]
 fn jobs_of_74c35ea_are_cancelled() {
     for_each_job("74c35ea", |job| cancel(job, &[]));
+}
+
+#[test]
+fn jobs_of_91d56b5f_are_continued_by_their_id() {
+    for_each_job("91d56b5f", |job| {
+        let ended = job.world.run(&format!("jobs resume {} --json", job.id));
+        job.assert_was_continued(&ended.with(0));
+        job.assert_is_finished();
+    });
+}
+
+#[test]
+fn jobs_of_91d56b5f_are_continued_by_their_command() {
+    for_each_job("91d56b5f", |job| {
+        let ended = job.world.run(&format!("{} --resume --json", job.words));
+        job.assert_was_continued(&ended.with(0));
+        job.assert_is_finished();
+    });
+}
+
+#[test]
+fn jobs_of_91d56b5f_are_cancelled() {
+    for_each_job("91d56b5f", |job| cancel(job, &[]));
 }
 
 /// Finishes a job of `791078a`, whose journal cannot be read.

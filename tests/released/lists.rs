@@ -70,8 +70,14 @@ fn spellings(line: &str) -> Vec<String> {
 
 #[test]
 fn released_commands_accept_their_flags_and_values() {
+    for release in &RELEASES[1..] {
+        accepts_flags_of(release);
+    }
+}
+
+fn accepts_flags_of(release: &str) {
     let world = World::with(0);
-    let commands = sections("74c35ea/commands.txt");
+    let commands = sections(&format!("{release}/commands.txt"));
     let everywhere = &commands[0];
     for command in &commands {
         let words = command.head.trim_start_matches("elysiactl");
@@ -108,7 +114,11 @@ fn released_aliases_name_the_same_commands() {
 #[test]
 fn released_variables_are_read() {
     let world = world();
-    let lists = ["74c35ea/variables.txt", "74c35ea/other-variables.txt"];
+    let lists = [
+        "74c35ea/variables.txt",
+        "74c35ea/other-variables.txt",
+        "91d56b5f/variables.txt",
+    ];
     for line in lists.into_iter().flat_map(list) {
         let [variables, words, expected] = line.split(" | ").collect::<Vec<_>>()[..] else {
             panic!("{line}");
@@ -141,7 +151,8 @@ fn released_configuration_keys_are_accepted() {
     let world = World::with(0);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
-    std::fs::copy(released("74c35ea/config.toml"), folder.join("config.toml")).unwrap();
+    let profiles = ["74c35ea/config.toml", "91d56b5f/config.toml"].map(|it| read(&released(it)));
+    std::fs::write(folder.join("config.toml"), profiles.concat()).unwrap();
     // The keys of all profiles are checked, whichever is used.
     let shown = world.run("config show --profile plain").with(0).stdout;
     assert!(shown.contains("Customer*"), "{shown}");
@@ -196,7 +207,18 @@ fn released_metrics_keep_their_names_types_and_labels() {
     world.sandbox.faults().add(once);
     let words = "col backup Article -o out --batch-size 4 --metrics-file metrics.prom";
     world.run(words).with(0);
-    let text = read(&world.path().join("metrics.prom"));
+    let mut text = read(&world.path().join("metrics.prom"));
+    for words in [
+        "col backup Article -o nights --differential",
+        "col backup Article -o nights --differential",
+        "backups drill --from nights --same-cluster",
+        "col copy Article Standby --sync",
+    ] {
+        world
+            .run(&format!("{words} --metrics-file metrics.prom"))
+            .with(0);
+        text += &read(&world.path().join("metrics.prom"));
+    }
     let mut today = BTreeSet::new();
     for line in text.lines() {
         today.extend(line.strip_prefix("# TYPE ").map(str::to_owned));
@@ -205,7 +227,9 @@ fn released_metrics_keep_their_names_types_and_labels() {
             today.extend(labels.map(|(label, _)| format!("{name} label {label}")));
         }
     }
-    assert_none_is_missing(&list("74c35ea/metrics.txt"), &today);
+    for release in &RELEASES[1..] {
+        assert_none_is_missing(&list(&format!("{release}/metrics.txt")), &today);
+    }
 }
 
 /// Adds the lines of `schema.txt` for a part of the JSON Schema.
@@ -238,7 +262,9 @@ fn the_json_schema_has_the_released_lines_members_and_types() {
     for (kind, line) in schema::schema()["$defs"].as_object().unwrap() {
         describe(line, kind, &mut today);
     }
-    assert_none_is_missing(&list("74c35ea/schema.txt"), &today);
+    for release in &RELEASES[1..] {
+        assert_none_is_missing(&list(&format!("{release}/schema.txt")), &today);
+    }
 }
 
 /// Adds the lines of `output.txt` for a value. Whether a member is null may depend on the moment, so null matches every

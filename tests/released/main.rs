@@ -5,7 +5,9 @@ mod jobs;
 #[path = "74c35ea/library.rs"]
 mod library;
 mod lists;
+mod states;
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use elysiactl::sandbox::{Activity, Settings};
@@ -15,7 +17,7 @@ use support::program::World;
 use uuid::Uuid;
 
 /// The released commits, oldest first.
-const RELEASES: [&str; 2] = ["791078a", "74c35ea"];
+const RELEASES: [&str; 3] = ["791078a", "74c35ea", "91d56b5f"];
 
 /// A path below this folder.
 fn released(path: &str) -> PathBuf {
@@ -48,6 +50,37 @@ fn copy_folder(from: &Path, to: &Path, change: &dyn Fn(&mut PathBuf, &mut Vec<u8
             std::fs::write(target, content).unwrap();
         }
     }
+}
+
+/// Copies the recorded files of jobs, and replaces the first text of each pair by the second.
+fn unpack(from: &Path, to: &Path, replacements: &[(String, String)]) {
+    copy_folder(from, to, &|path, content| {
+        let ending = path.extension().unwrap_or_default();
+        if ending == "packed" {
+            let packed = std::mem::take(content);
+            let mut reader = flate2::read::GzDecoder::new(packed.as_slice());
+            reader.read_to_end(content).unwrap();
+            path.set_extension("");
+        } else if ending == "lease" || ending == "json" && path.starts_with(to.join("state")) {
+            let mut text = String::from_utf8(std::mem::take(content)).unwrap();
+            for (then, now) in replacements {
+                text = text.replace(then, now);
+            }
+            *content = text.into_bytes();
+        } else if content.starts_with(b"elysiactl checkpoint") {
+            content.truncate(content.len() - blake3::OUT_LEN);
+            for (then, now) in replacements {
+                let then = format!("{then:_<0$}", now.len());
+                for at in 0..content.len() {
+                    if content[at..].starts_with(then.as_bytes()) {
+                        content[at..at + then.len()].copy_from_slice(now.as_bytes());
+                    }
+                }
+            }
+            let checksum = blake3::hash(content);
+            content.extend(checksum.as_bytes());
+        }
+    });
 }
 
 /// A collection as `record.py` describes it.

@@ -83,6 +83,19 @@ JOBS = {
     "copy": Job(f"col copy Article Copy {SMALL}", BATCH, 3),
 }
 
+# From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
+STATES = {
+    "backup-run": Job(f"col backup Article Author -o out --cluster-label example {SMALL}", PAGE, 2),
+    "clear-run": Job(f"col clear Article Author --force --method by-id {SMALL}", "DELETE /v1/batch/objects", 2),
+    "checkpoint": Job(f"col copy Article Copy --checkpoint shared {SMALL}", BATCH, 2),
+    "partitioned": Job(
+        "col backup Article -o out --cluster-label example --partition 0/2 --run-id night --checkpoint shared", "", 0
+    ),
+    "standby": Job("col copy Article Copy --sync", "", 0),
+}
+# A checkpoint stores the length of each text, so paths and their placeholder have this fixed length.
+ROOT_LENGTH = 120
+
 ARCHIVES = {
     "document.json": "",
     "document.json.gz": "--compression gzip",
@@ -92,6 +105,13 @@ ARCHIVES = {
     "folder-zstd": "--format jsonl --compression zstd",
     "folder-parquet": "--format parquet",
 }
+
+MEASURED = [
+    "col backup Article -o nights --differential",
+    "col backup Article -o nights --differential",
+    "backups drill --from nights --same-cluster",
+    "col copy Article Standby --sync",
+]
 
 PRINTING = [
     "col backup Article -o out --dry-run",
@@ -111,6 +131,7 @@ PRINTING = [
     "backups prune --from out --dry-run",
     "health",
     "config show",
+    *MEASURED,
 ]
 
 # What the tests replace with their own time, so that a job is not too old to be continued.
@@ -132,6 +153,7 @@ HARMLESS = {
     "backups ls": "backups ls",
     "backups check": "backups check",
     "backups prune": "backups prune --dry-run",
+    "backups drill": "backups drill --dry-run",
     "jobs ls": "jobs ls",
     "jobs cancel": "jobs cancel 00000000",
     "jobs prune": "jobs prune --dry-run",
@@ -140,6 +162,9 @@ HARMLESS = {
 # A valid value for each kind of flag, by the flag or by the name that the help gives its value.
 VALUES = {
     "--env-file": "/dev/null",
+    "--partition": "0/2",
+    "--min-recall": "0.5",
+    "--max-deletes": "2",
     "N": "2",
     "D": "2",
     "PORT": "0",
@@ -170,7 +195,9 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         status, reply = world.request(self.command, self.path, body)
         if world.job and re.match(world.job.request, f"{self.command} {self.path}"):
             world.seen += 1
-            if world.seen == world.job.count:
+            if world.seen == world.job.count and world.job in STATES.values():
+                world.child.terminate()
+            elif world.seen == world.job.count:
                 world.child.kill()
                 return
         with contextlib.suppress(ConnectionError):
@@ -193,7 +220,8 @@ class World:
         self.options, self.job, self.seen, self.child = options, None, 0, None
 
     def __enter__(self):
-        self.root = Path(tempfile.mkdtemp()).resolve()
+        self.root = Path(f"{Path(tempfile.mkdtemp()).resolve()}/".ljust(ROOT_LENGTH, "_"))
+        self.root.mkdir()
         words = [self.options.sandbox, "sandbox", "--port", "0", "--json"]
         self.sandbox = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env={})
         started = json.loads(self.sandbox.stdout.readline())
@@ -210,7 +238,7 @@ class World:
         self.proxy.shutdown()
         self.sandbox.kill()
         self.sandbox.wait()
-        shutil.rmtree(self.root)
+        shutil.rmtree(self.root.parent)
 
     def request(self, method, path, body=b""):
         with contextlib.closing(http.client.HTTPConnection(self.address)) as connection:
@@ -290,6 +318,15 @@ class World:
         archive = self.root / self.output(words).decode().strip()
         return archive.rename(archive.with_name(name))
 
+    def without_machine(self, record):
+        """A record of a checkpoint with placeholders of the same lengths. The tests renew its checksum."""
+        for value, placeholder in {str(self.root): "{root}", self.url: "{url}", self.grpc: "{grpc}"}.items():
+            record = record.replace(value.encode(), placeholder.ljust(len(value), "_").encode())
+        host = socket.gethostname().encode()
+        for before in (b'"', bytes([len(host)])):
+            record = record.replace(before + host, before + b"h" * len(host))
+        return re.sub(rb"[0-9a-f-]{36}(?= pid:)", str(uuid.UUID(int=0)).encode(), record)
+
     def save(self, source, target):
         """Copies files. Texts get placeholders for this machine and this time, and journals are compressed."""
         own = {str(self.root): "{root}", self.url: "{url}", self.grpc: "{grpc}"}
@@ -298,13 +335,16 @@ class World:
             if path.name.startswith(".claim-") or ".readers" in path.parts:
                 continue
             content, to = path.read_bytes(), target / path.relative_to(source)
+            if content.startswith(b"elysiactl checkpoint"):
+                content = self.without_machine(content)
             is_of_a_job = "state" in path.parts or path.name.endswith((".lease", ".report.json"))
-            if is_of_a_job and "journal" not in path.parts:
+            if is_of_a_job and "journal" not in path.parts and path.name.endswith((".json", ".lease", "lock")):
                 text = content.decode()
                 for value, placeholder in own.items():
                     text = text.replace(value, placeholder)
-                for pattern, placeholder in MOMENTS.items():
-                    text = re.sub(pattern, placeholder, text) if path.name.endswith(("state.json", ".lease")) else text
+                if path.name.endswith(("state.json", "run.json", ".lease")):
+                    for pattern, placeholder in MOMENTS.items():
+                        text = re.sub(pattern, placeholder, text)
                 content = text.encode()
             assert not any(value.encode() in content for value in own), path
             if "journal" in path.parts:
@@ -342,6 +382,47 @@ def record_jobs(options, target):
     for name, job in JOBS.items():
         if job.only in ("", options.commit) and not (target / "jobs" / name).exists():
             record_job(options, job, target / "jobs" / name)
+
+
+def record_states(options, target):
+    for name, job in STATES.items():
+        with World(options) as world:
+            world.request("DELETE", "/v1/schema/Note")
+            world.job = job
+            ended, code = world.run(job.words)
+            assert code == (4 if job.request else 0), (code, ended)
+            folder = target / "states" / name
+            world.save(world.root, folder / "files")
+            (folder / "command.txt").write_text(job.words + "\n")
+            (folder / "server.json").write_text(world.collections())
+
+
+def record_differentials(options, target):
+    """A base that lacks object 1 and has object 99, and a differential that equals `Article`; plain and encrypted."""
+    with World(options) as world:
+        public = world.output("key new test.key").decode().strip()
+        for removed, added in ((1, 99), (99, 1)):
+            world.request("DELETE", f"/v1/objects/Article/{uuid.UUID(int=removed)}")
+            new = {"id": str(uuid.UUID(int=added)), "properties": {"title": str(added)}, "vector": [added, 0.5]}
+            world.call("POST", "/v1/batch/objects", {"objects": [new | {"class": "Article"}]})
+            for flags in ("-o out/plain", f"-o out/encrypted --encrypt-to {public}"):
+                world.output(f"col backup Article --differential {flags} {world.label()}")
+        (world.root / "test.key").rename(world.root / "out/test.key")
+        world.save(world.root / "out", target / "differentials")
+
+
+def record_metrics(options, target):
+    """The metrics that 74c35ea did not have."""
+    text = ""
+    with World(options) as world:
+        for words in MEASURED:
+            world.output(f"{words} --metrics-file metrics.prom")
+            text += (world.root / "metrics.prom").read_text()
+    lines = set(re.findall(r"^# TYPE (.*)", text, re.MULTILINE))
+    for name, labels in re.findall(r"^(\w+)\{(.*)}", text, re.MULTILINE):
+        lines |= {f"{name} label {label}" for label in re.findall(r"(\w+)=", labels)}
+    lines -= set((target.with_name("74c35ea") / "metrics.txt").read_text().splitlines())
+    (target / "metrics.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
 
 
 def record_archives(options, target):
@@ -460,6 +541,9 @@ def main():
     parts = {
         "archives": record_archives,
         "jobs": record_jobs,
+        "states": record_states,
+        "differentials": record_differentials,
+        "metrics": record_metrics,
         "output": record_output,
         "commands": record_commands,
         "variables": record_variables,

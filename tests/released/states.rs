@@ -1,0 +1,144 @@
+//! Runs, checkpoints, partitioned jobs and standbys of `91d56b5f` continue.
+
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+use support::program::{Ended, World, start};
+
+use crate::jobs::replacements;
+use crate::{Collection, entries, id, read, released, server, unpack};
+
+/// As in `record.py`.
+const ROOT_LENGTH: usize = 120;
+
+/// The files and the server that a command of the release has left.
+struct Recorded {
+    world: World,
+    root: PathBuf,
+    words: String,
+}
+
+impl Recorded {
+    fn named(name: &str) -> Recorded {
+        let folder = released("91d56b5f/states").join(name);
+        let world = server(&folder.join("server.json"));
+        let collections = Collection::all_in(&folder.join("server.json"));
+        for collection in &collections {
+            set_recorded_times(&world, collection);
+        }
+        let root = format!("{:_<ROOT_LENGTH$}", world.at("_"));
+        let mut replacements = replacements(&world, &collections);
+        replacements.insert(0, ("{root}".to_owned(), root.clone()));
+        let (root, words) = (PathBuf::from(root), read(&folder.join("command.txt")));
+        unpack(&folder.join("files"), &root, &replacements);
+        Recorded { world, root, words }
+    }
+
+    fn run(&self, words: &str) -> Ended {
+        let mut command = self.world.command(words);
+        command
+            .current_dir(&self.root)
+            .env("XDG_STATE_HOME", self.root.join("state"));
+        start(command).wait()
+    }
+
+    /// Continues the run by its command, which must recognise it. Hashes of an address or a path are computed again, as the
+    /// release did and from the options that it wrote. The hash of the options of a clear stays as it is.
+    fn continue_run(&self) {
+        let runs = || entries(&self.root.join("state/elysiactl/runs"));
+        let folder = runs().into_iter().find(|it| it.is_dir()).unwrap();
+        let file =
+            |name: &str| -> Value { serde_json::from_str(&read(&folder.join(name))).unwrap() };
+        let hash = |of: &Value| json!(blake3::hash(of.to_string().as_bytes()).to_hex()[..32]);
+        let (mut run, request) = (file("run.json"), file("request.json"));
+        let mut backup = request["work"]["backup"][0].clone();
+        let names = request["selector"].is_null().then_some(&run["collections"]);
+        run["key"] = hash(&json!([
+            run["kind"],
+            run["address"],
+            backup["destination"],
+            request["selector"],
+            names
+        ]));
+        if !backup.is_null() {
+            backup["collection"].take();
+            run["options"] = hash(&backup);
+        }
+        std::fs::write(folder.join("run.json"), run.to_string()).unwrap();
+        let ended = self.run(&format!("{} --resume", self.words)).with(0);
+        assert_eq!(file("run.json")["exit_code"], 0, "{ended:#?}");
+        assert_eq!(runs().iter().filter(|it| it.is_dir()).count(), 1);
+    }
+
+    fn assert_is_archived(&self, name: &str) {
+        self.run(&format!(
+            "col restore latest:{name} --from out --name {name}Copy"
+        ))
+        .with(0);
+        self.world.assert_equal(name, &format!("{name}Copy"));
+    }
+}
+
+/// The record of a standby knows its objects by their times.
+fn set_recorded_times(world: &World, collection: &Collection) {
+    let (store, name) = (world.store(), collection.name());
+    for objects in &collection.objects {
+        for id in objects.numbers.iter().copied().map(id) {
+            let mut object = (*store.object(name, "", id).unwrap()).clone();
+            (object.created, object.updated) = (objects.created, objects.created);
+            store.put(name, "", id, Some(object));
+        }
+    }
+}
+
+#[test]
+fn a_run_of_backups_is_recognised_by_its_released_hash() {
+    let recorded = Recorded::named("backup-run");
+    recorded.continue_run();
+    recorded.assert_is_archived("Article");
+    recorded.assert_is_archived("Author");
+}
+
+#[test]
+fn a_run_of_clears_is_recognised_by_its_released_hash() {
+    let recorded = Recorded::named("clear-run");
+    recorded.continue_run();
+    let store = recorded.world.store();
+    assert_eq!(store.count("Article") + store.count("Author"), 0);
+}
+
+#[test]
+fn a_job_continues_from_its_checkpoint() {
+    let recorded = Recorded::named("checkpoint");
+    let ended = recorded.run(&format!("{} --resume --json", recorded.words));
+    assert_eq!(
+        ended.with(0).json().pop().unwrap()["jobs"][0]["resumed"],
+        true
+    );
+    recorded.world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_partitioned_job_is_finished_by_its_missing_share() {
+    let recorded = Recorded::named("partitioned");
+    let words = recorded.words.replace("0/2", "1/2");
+    recorded
+        .run(&format!("{words} --resume-within 36500d"))
+        .with(0);
+    recorded
+        .run("jobs finish --run-id night --checkpoint shared")
+        .with(0);
+    recorded.assert_is_archived("Article");
+}
+
+#[test]
+fn a_standby_gets_only_what_has_changed() {
+    let recorded = Recorded::named("standby");
+    recorded.world.store().put("Article", "", id(1), None);
+    let ended = recorded.run(&recorded.words).with(0);
+    assert!(
+        ended.stderr.contains("0 objects copied, 1 deleted"),
+        "{ended:#?}"
+    );
+    recorded.world.assert_equal("Article", "Copy");
+}
