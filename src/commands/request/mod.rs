@@ -9,6 +9,7 @@ mod backup;
 mod clear;
 mod copy;
 mod drill;
+mod later_options;
 mod limits;
 mod partition;
 mod restore;
@@ -202,7 +203,8 @@ impl Work {
         needs
     }
 
-    /// Equal for two backups or clears that treat their collections alike, whichever these are.
+    /// Equal for two backups or clears that treat their collections alike, whichever these are. A new option at its
+    /// default does not change it.
     pub fn hash_of_options(&self) -> Result<String> {
         let (mut work, mut hasher) = (self.clone(), blake3::Hasher::new());
         work.make_paths_absolute()?;
@@ -210,16 +212,15 @@ impl Work {
             hasher.update(&ids.to_bytes());
         }
         let mut by_verb = serde_json::to_value(&work).map_err(unrecorded)?;
-        let members = by_verb
-            .as_object_mut()
-            .into_iter()
-            .flat_map(|it| it.values_mut());
-        let members = members.filter_map(Value::as_array_mut).flatten();
-        let without_name = |options: &mut Value| {
-            options["collection"].take();
-            options.to_string()
-        };
-        for options in members.map(without_name).collect::<BTreeSet<String>>() {
+        let mut all = BTreeSet::new();
+        for (verb, members) in by_verb.as_object_mut().into_iter().flatten() {
+            for options in members.as_array_mut().into_iter().flatten() {
+                options["collection"].take();
+                later_options::remove_defaults(verb, options)?;
+                all.insert(options.to_string());
+            }
+        }
+        for options in all {
             hasher.update(options.as_bytes());
         }
         Ok(hasher.finalize().to_hex()[..32].to_owned())
