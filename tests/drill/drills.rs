@@ -117,7 +117,9 @@ fn scratch_collections_have_no_vectorizer_and_no_time_to_live() {
     back_up(&source);
     // This server refuses both.
     let (world, drill) = spare(&source);
-    world.run(&drill).with(0);
+    let ended = world.run(&drill).with(0);
+    assert_says(&ended, "not proven");
+    assert_says(&ended, "`text2vec-openai` (left out), the time to live");
 }
 
 #[test]

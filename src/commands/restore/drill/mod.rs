@@ -8,6 +8,7 @@ mod groups;
 mod neighbours;
 mod recall;
 mod scratch;
+mod unproven;
 mod verb;
 
 use std::path::PathBuf;

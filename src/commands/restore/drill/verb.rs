@@ -11,6 +11,7 @@ use crate::catalog::DrillMark;
 use crate::commands::backups::record;
 use crate::commands::facts::learned_by;
 use crate::commands::restore::drill::recall::{self, Recall};
+use crate::commands::restore::drill::unproven::unproven;
 use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
 use crate::commands::restore::facts::{self, RestoreFacts};
 use crate::commands::restore::verb::Restore;
@@ -99,7 +100,8 @@ impl Drill<'_> {
         let recalls = learned_by(Stage::Search, facts.recalls.as_ref())?;
         let (finished, mut results) = (self.restore.finished.lock(), Vec::new());
         let members = self.restore.members.iter().zip(&*finished);
-        for ((member, restored), vectors) in members.zip(recalls) {
+        for (((member, restored), vectors), own) in members.zip(recalls).zip(&facts.restore.members)
+        {
             let (mut verdict, mut notes) = (restored.verdict, restored.notes.clone());
             let (tally, references) = (
                 job.tally_of(member.number),
@@ -115,6 +117,8 @@ impl Drill<'_> {
                     verdict = Verdict::Different;
                 }
             }
+            let (asked, made) = (&member.target.definition, &own.made()?.definition);
+            notes.extend(unproven(member.archive.last_definition(), asked, made)?);
             let mark = DrillMark {
                 restore_seconds: facts.restore_seconds,
                 recall: vectors.iter().map(|it| it.recall).reduce(f64::min),

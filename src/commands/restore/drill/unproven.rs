@@ -1,0 +1,34 @@
+//! What a drill has changed in a definition, and therefore has not proven.
+
+use crate::error::Result;
+use crate::model::Definition;
+use crate::weaviate::definition_holds;
+
+/// One sentence, if the scratch collection differs from the `archived` one. The server has `made` it from `asked`.
+pub(super) fn unproven(
+    archived: &Definition,
+    asked: &Definition,
+    made: &Definition,
+) -> Result<Option<String>> {
+    let (kept, mut changes) = (asked.vectors()?.vectorizers, Vec::new());
+    for module in archived.vectors()?.vectorizers {
+        if !kept.contains(&module) {
+            changes.push(format!("the vectorizer `{module}` (left out)"));
+        }
+    }
+    if archived.has_ttl()? && !asked.has_ttl()? {
+        changes.push("the time to live (left out)".to_owned());
+    }
+    let [old, new] = [archived.value()?, asked.value()?]
+        .map(|it| it["replicationConfig"]["factor"].as_u64().unwrap_or(1));
+    if old != new {
+        changes.push(format!("the replication factor {old} (set to {new})"));
+    }
+    for forced in definition_holds(asked, made)? {
+        changes.push(format!("{} (set to {})", forced.path, forced.two));
+    }
+    Ok((!changes.is_empty()).then(|| {
+        let changes = changes.join(", ");
+        format!("not proven, because the drill changed the definition: {changes}")
+    }))
+}
