@@ -8,6 +8,7 @@
 mod agreement;
 mod archived_copy;
 mod backup_first;
+mod compression;
 mod earlier;
 mod facts;
 mod give_up;
@@ -170,6 +171,13 @@ impl Operation for ClearOperation<'_> {
             None => {
                 let plan = plan_clear(self.session, &self.client, self.request, earlier).await?;
                 self.session.show_plan(&plan.plan);
+                if plan.method == ClearMethod::Recreate
+                    && !self.request.delete_schema
+                    && plan.found.is_there
+                    && let Some(warning) = compression::lost_compression(&plan.found.definition)?
+                {
+                    self.session.warn(&warning);
+                }
                 plan
             }
         };
