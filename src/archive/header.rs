@@ -388,7 +388,8 @@ fn check_collection(named: Option<&str>, definition: &Definition) -> Result<Coll
 
 fn parse_contents(name: Option<&str>) -> Result<Contents> {
     match name {
-        None | Some("full") => Ok(Contents::Full),
+        // The Python elysiactl writes `full-backup`.
+        None | Some("full" | "full-backup") => Ok(Contents::Full),
         Some("schema-only" | "schema") => Ok(Contents::SchemaOnly),
         Some(other) => Err(Error::new(
             Kind::Incompatible,

@@ -368,16 +368,17 @@ impl<'a> Driver<'a> {
             Some(earlier) if earlier.continues() => self.resume(operation.work(), earlier)?,
             earlier => Box::pin(self.start(operation, &mut plan, earlier)).await?,
         };
-        self.add_access().await.map_err(|error| {
-            let job = claimed.folder.id();
-            error.with_hint(format!("run `elysiactl jobs resume {job}` to continue"))
-        })?;
-        Box::pin(operation.run(plan, claimed)).await
+        match (Box::pin(operation.run(plan, claimed)).await, self.access) {
+            (Err(error), Some(access)) => Err(access.explain(error)),
+            (Err(error), None) => Err(error),
+            // Most jobs have added it before their first object.
+            (Ok(outcome), _) => self.add_access().await.map(|()| outcome),
+        }
     }
 
     async fn add_access(&self) -> Result<()> {
         match self.access.filter(|_| !self.session.is_dry_run) {
-            Some(access) => Box::pin(access.apply()).await,
+            Some(access) => access.apply().await,
             None => Ok(()),
         }
     }

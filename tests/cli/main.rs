@@ -3,6 +3,7 @@
 
 mod archives;
 mod blocked;
+mod cautions;
 mod commands;
 mod completion;
 mod conflicts;

@@ -57,14 +57,17 @@ fn a_restore_refuses_flags_that_would_have_no_effect() {
 fn a_repeated_restore_with_verify_notices_changed_objects() {
     let world = World::with(5);
     let words = format!(
-        "col restore {} --merge --force --resume --verify",
+        "col restore {} --name Copy --resume --verify",
         backup(&world, "")
     );
     world.run(&words).with(0);
     world.run(&words).with(0);
-    // The same ids, with other vectors.
-    world.store().fill("Article", 5, 0, 1);
-    world.run(&words).with(13);
+    let (store, id) = (world.store(), world.store().dump("Copy")[0].id);
+    let mut changed = (*store.object("Copy", "", id).unwrap()).clone();
+    changed.vector = None;
+    store.put("Copy", "", id, Some(changed));
+    let ended = world.run(&words).with(13);
+    assert!(!ended.stderr.contains("nothing to do"), "{ended:#?}");
     assert!(world.jobs().iter().all(|job| job.exit_code == Some(0)));
 }
 

@@ -1086,10 +1086,9 @@ fn a_merge_says_what_a_table_with_fewer_columns_erases() {
     write(&world, "b.csv", format!("id,n\n{ID},2"));
     let merge = |words: &str| world.run(&format!("col restore {words} --name T --merge"));
     for flag in ["--dry-run", "--no-input", "--force"] {
-        says(
-            &merge(&format!("./b.csv {flag}")),
-            "the file lacks: `title`, any vector;",
-        );
+        let ended = merge(&format!("./b.csv {flag}"));
+        says(&ended, "the file lacks: `title`;");
+        says(&ended, "lose their vectors");
     }
     for words in ["./a.csv --dry-run", "./b.csv --dry-run --on-conflict skip"] {
         let ended = merge(words).with(0);

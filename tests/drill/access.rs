@@ -215,3 +215,20 @@ fn what_cannot_work_is_refused_before_any_effect() {
     let bare = format!("col restore --from {} latest", source.at("bare"));
     refused(&target, &format!("{bare} --with-access"), 10, "no roles");
 }
+
+#[test]
+fn a_job_that_its_target_refuses_adds_no_user() {
+    let (source, target) = (source(), with_roles());
+    target.store().create(&json!({"class": "Article"})).unwrap();
+    let flags = "--merge --force --new-keys-to keys.json";
+    let ended = target
+        .run(&format!("{} {flags}", restore(&source)))
+        .with(14);
+    assert_says(&ended, "nothing was written");
+    let (url, grpc) = (target.sandbox.url(), target.sandbox.grpc_url());
+    let copy = format!("col copy Article Article --target-url {url} --target-grpc-url {grpc}");
+    source
+        .run(&format!("{copy} --with-access {flags}"))
+        .with(14);
+    assert_eq!(target.store().key_of("shop"), None);
+}

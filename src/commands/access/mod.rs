@@ -1,11 +1,12 @@
 //! `--with-access`: roles, users and their assignments, beside the collections of a backup, a restore, a copy or a diff.
 //!
 //! The rules are read whole before the first effect. A backup stores them as one file of its run. A restore and a copy
-//! add what their target lacks when their job starts, and again at every resume.
+//! add what their target lacks before the first object, and again at every resume.
 
 mod key_file;
 pub(super) mod stored;
 mod transfer;
+mod verb;
 
 use crate::archive::Archive;
 use crate::commands::diff::{Comparison, DiffRequest, Difference, End};
@@ -18,6 +19,7 @@ use crate::event::Event;
 use crate::model::{AccessRules, CollectionName};
 use crate::weaviate::{Capability, Client, Role, version_numbers};
 pub(super) use transfer::Transfer;
+pub(super) use verb::WithAccess;
 
 /// The rules that a backup stores. Says how many there are.
 pub(super) async fn for_backup(session: &Session, server: &Server) -> Result<AccessRules> {

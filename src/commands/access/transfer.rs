@@ -7,12 +7,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use tokio::sync::OnceCell;
+
 use crate::archive::Archive;
 use crate::commands::access::key_file::KeyFile;
 use crate::commands::access::{of_server, of_source, stored};
 use crate::commands::request::{AccessOptions, Request, Work};
 use crate::commands::server::{Server, Servers};
-use crate::commands::session::{Outcome, Session, is_forbidden, is_refusal};
+use crate::commands::session::{Outcome, Running, Session, is_forbidden, is_refusal};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
@@ -27,6 +29,9 @@ pub(in crate::commands) struct Transfer<'a> {
     /// With the new names of the collections.
     wanted: AccessRules,
     is_incomplete: AtomicBool,
+    /// Set once this run has gone through everything that was missing.
+    applied: OnceCell<()>,
+    has_added: AtomicBool,
 }
 
 impl<'a> Transfer<'a> {
@@ -86,6 +91,8 @@ impl<'a> Transfer<'a> {
             options,
             wanted,
             is_incomplete: AtomicBool::new(false),
+            applied: OnceCell::new(),
+            has_added: AtomicBool::new(false),
         })
     }
 
@@ -167,8 +174,31 @@ impl<'a> Transfer<'a> {
         Err(error.with_kept("nothing was changed"))
     }
 
-    /// Adds what is missing, and reports what still differs. Safe to repeat.
-    pub async fn apply(&self) -> Result<()> {
+    /// Adds what is missing, and reports what still differs. Does nothing if this run has done so before.
+    pub fn apply(&self) -> Running<'_, ()> {
+        Box::pin(async {
+            self.applied
+                .get_or_try_init(|| self.add_missing())
+                .await
+                .copied()
+        })
+    }
+
+    /// Adds to the error of a job that this run has changed roles or users.
+    pub fn explain(&self, error: Error) -> Error {
+        if !self.has_added.load(Ordering::Relaxed) {
+            return error;
+        }
+        let rest = error
+            .kept()
+            .map(|kept| format!("; apart from that, {kept}"));
+        error.with_kept(format!(
+            "roles or users were added{}",
+            rest.unwrap_or_default()
+        ))
+    }
+
+    async fn add_missing(&self) -> Result<()> {
         let (session, client) = (self.session, &self.client);
         let (mut keys, mut there) = (self.key_file()?, of_server(session, client).await?);
         // An earlier run has created them and lost their keys.
@@ -183,7 +213,8 @@ impl<'a> Transfer<'a> {
                     session.warn(&format!("{item} is not added: {error}"));
                     refused.push(item);
                 }
-                added => added?,
+                Err(error) => return Err(error),
+                Ok(()) => self.has_added.store(true, Ordering::Relaxed),
             }
         }
         // Most replies have no body, so only the lists show what was done.

@@ -3,6 +3,7 @@
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry::alive;
+use crate::commands::copy::request::vectors_left_out;
 use crate::commands::identity::{as_source, check_address};
 use crate::commands::session::notes::began;
 use crate::commands::session::{Outcome, Session, earlier_outcome};
@@ -10,6 +11,7 @@ use crate::commands::target::changes_since;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
+use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::Tenant;
 use crate::weaviate::Collection;
@@ -28,8 +30,15 @@ pub(super) async fn answer_again(
         return Ok(None);
     }
     let mut differing = 0;
-    for planned in group {
+    for (member, planned) in (0..).zip(group) {
         let request = &planned.request;
+        if !vectors_left_out(state, member)?.is_superset(&planned.selection.left_out) {
+            return Err(changed(
+                planned,
+                state,
+                "it kept the vectors of the old model",
+            ));
+        }
         if request.switch_alias.is_some() && planned.aliased.as_ref() != Some(&request.name) {
             return Err(changed(planned, state, "the alias does not lead to it"));
         }
@@ -42,10 +51,16 @@ pub(super) async fn answer_again(
             return Err(changed(planned, state, &what));
         }
     }
-    session.reporter.event(&Event::Note(&format!(
-        "job {} already copied `{}`; nothing to do",
+    let rest = if state.exit_code == Some(Verdict::Different.exit_code()) {
+        ", but differences were found; pass --merge to write the objects again"
+    } else {
+        "; nothing to do"
+    };
+    let note = format!(
+        "job {} already copied `{}`{rest}",
         state.job, identity.source
-    )));
+    );
+    session.reporter.event(&Event::Note(&note));
     Ok(Some(earlier_outcome(session, state)?))
 }
 
@@ -102,8 +117,10 @@ async fn count_differences(
     )?;
     let began = began(state)?;
     let selection = alive(planned.selection.clone(), &ends.found.definition, began)?;
+    // Objects of the target may have changed, too. That is expected once applications use it, and of computed vectors.
+    let compares_all = request.verify && request.switch_alias.is_none() && !request.revectorize;
     let comparison = Comparison {
-        began,
+        began: if compares_all { 0 } else { began },
         ..comparison.only(&selection)
     };
     Ok(comparison.count().await?.total())

@@ -243,8 +243,14 @@ impl Comparison {
 
     /// Compares only this part of the source.
     pub fn only(self, selection: &Selection) -> Self {
+        // The target has its own values for the vectors that are left out.
+        let of_target = Selection {
+            left_out: selection.left_out.clone(),
+            ..Selection::default()
+        };
         Comparison {
             source: self.source.only(selection),
+            target: self.target.only(&of_target),
             is_filtered: !selection.filters.is_empty(),
             ..self
         }

@@ -14,7 +14,7 @@ use crate::commands::server::Server;
 use crate::commands::session::Session;
 use crate::commands::source::SourceState;
 use crate::commands::target::{
-    BadReference, Existing, Wanted, Wording, bad_reference, check_lacks, check_modules,
+    BadReference, Caution, Existing, Wanted, Wording, bad_reference, check_lacks, check_modules,
     has_aliases, to_server, warn_of_erased,
 };
 use crate::commands::{identity, lookup};
@@ -110,6 +110,7 @@ pub(in crate::commands) struct CollectionPlan {
     pub aliased: Option<CollectionName>,
     /// How long writes to all sources of the group will be refused, if they are blocked.
     pub blocked_for: Option<Duration>,
+    pub cautions: Vec<Caution>,
 }
 
 impl CollectionPlan {
@@ -148,6 +149,7 @@ impl CollectionPlan {
             Some(definition) => Wanted {
                 definition,
                 changes: Vec::new(),
+                cautions: Vec::new(),
             },
             None => wanted(request, &ends.found.definition, &renames)?,
         };
@@ -164,6 +166,7 @@ impl CollectionPlan {
             there,
             is_standby,
             blocked_for: None,
+            cautions: wanted.cautions.clone(),
             aliased: match &request.switch_alias {
                 Some(name) => alias::look_up(session, &ends.target, name).await?,
                 None => None,
@@ -332,6 +335,7 @@ impl CollectionPlan {
         let wishes = (request.rules(), !request.skip_vectors);
         check_lacks(session, server, &self.fitted, wishes)?;
         warn_of_erased(session, &self.there, wishes)?;
+        self.cautions.iter().for_each(|it| session.warn(&it.text));
         self.warn_of_partial_move(session);
         identity::warn_of_unfinished_writers(session, &self.ends.source, &request.collection)
             .await?;
@@ -400,6 +404,7 @@ fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Resu
         definition = with_tenants(definition)?;
     }
     let mut wanted = request.reshape.apply(&definition, &request.name)?;
+    request.reshape.convert_indexes(source, &mut wanted)?;
     if request.skip_references {
         wanted.definition = without_references(&wanted.definition)?;
     }

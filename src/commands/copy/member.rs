@@ -299,7 +299,10 @@ impl Member<'_> {
     fn existing_objects(&self, facts: &MemberFacts) -> Result<ExistingObjects> {
         let made = &facts.created()?.made.definition;
         let shape = written_shape(made, &self.renames)?;
-        let ours = ContentHasher::without(shape, self.source_definition.reference_names()?);
+        let ours = ContentHasher {
+            hidden_vectors: self.selection.left_out.clone(),
+            ..ContentHasher::without(shape, self.source_definition.reference_names()?)
+        };
         ExistingObjects::of(&self.target, made, ours, !self.request.skip_vectors)
     }
 

@@ -23,6 +23,7 @@ mod verb;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+use super::access::{Transfer, WithAccess};
 use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
 use super::identity::{Guard, as_source, check_address, note_source};
 use super::indexes;
@@ -114,6 +115,7 @@ pub(super) fn copy<'a>(
     Box::pin(async move {
         let mut operation =
             CopyOperation::connect(driver.session, source, target, requests).await?;
+        operation.access = driver.access;
         let mut driver = driver.clone();
         // A scheduler repeats the same command.
         if first(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
@@ -130,6 +132,7 @@ pub(super) struct CopyOperation<'a> {
     identity: Identity,
     /// One for each request.
     ends: Vec<Ends>,
+    access: Option<&'a Transfer<'a>>,
 }
 
 impl<'a> CopyOperation<'a> {
@@ -155,6 +158,7 @@ impl<'a> CopyOperation<'a> {
             identity: request::identity(requests)?,
             ends: Ends::connect(session, source, target, requests).await?,
             requests: requests.to_vec(),
+            access: None,
             session,
             source,
         })
@@ -211,6 +215,14 @@ impl Operation for CopyOperation<'_> {
         };
         let mut group =
             CollectionPlan::all(self.session, &self.requests, self.ends.clone(), known).await?;
+        let continued = earlier.filter(|it| it.continues());
+        for (member, planned) in (0..).zip(&mut group) {
+            let recorded = continued.map(|it| request::vectors_left_out(&it.state, member));
+            planned.choose_vectors(recorded.transpose()?)?;
+            if continued.is_none() {
+                planned.find_expired(self.session).await?;
+            }
+        }
         plan::blocked_writes::estimate(self.session, &mut group).await?;
         Ok(group)
     }
@@ -336,6 +348,7 @@ impl Operation for CopyOperation<'_> {
             note_source(state, &ends.source, self.source.reached.as_ref());
             note_wishes(group, state);
             for (member, planned) in (0..).zip(group) {
+                request::note_vectors(&planned.selection.left_out, member, state);
                 if let Some(name) = &planned.aliased {
                     request::ALIASED
                         .of_member(member)
@@ -351,7 +364,13 @@ impl Operation for CopyOperation<'_> {
     async fn run(&mut self, group: Vec<CollectionPlan>, claimed: Claimed) -> Result<Outcome> {
         let subject = subject_of(&self.identity.targets().collect::<Vec<&str>>());
         let verb = verb(self, group, &claimed)?;
-        let run = Box::pin(self.session.run(&verb, claimed, &subject));
+        // The last stage may still refuse the sync of standbys, so they get roles and users after the job.
+        let only_syncs = verb.members.iter().all(|it| it.is_standby);
+        let job = WithAccess {
+            verb: &verb,
+            access: self.access.filter(|_| !only_syncs),
+        };
+        let run = Box::pin(self.session.run(&job, claimed, &subject));
         let outcome = migration::pause::with_heartbeat(first(&verb.members)?, run).await;
         for member in &verb.members {
             member.put_tenants_back(&outcome).await?;

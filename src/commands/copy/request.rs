@@ -1,5 +1,6 @@
 //! What the state of a copy says about its request: the identity, and the wishes that hold for all later runs.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
@@ -39,6 +40,8 @@ const DRAIN: Note<u64> = Note::named("drain");
 const LEAVE_BLOCKED: Flag = Flag::named("leave blocked");
 /// Set if `--revectorize` was given or confirmed.
 const REVECTORIZE: Flag = Flag::named("revectorize");
+/// The vectors that the job leaves to the target, separated by commas.
+const VECTORS_LEFT_OUT: Note<String> = Note::named("vectors left out");
 
 /// What a later run of the job must match.
 pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
@@ -138,6 +141,21 @@ pub(super) fn note(request: &CopyOptions, member: Member, state: &mut State) {
     if request.revectorize {
         REVECTORIZE.set(state);
     }
+}
+
+/// Records the vectors that a new job leaves to the target.
+pub(super) fn note_vectors(left_out: &BTreeSet<String>, member: Member, state: &mut State) {
+    if !left_out.is_empty() {
+        let names = Vec::from_iter(left_out.iter().cloned()).join(",");
+        VECTORS_LEFT_OUT.of_member(member).set(state, &names);
+    }
+}
+
+/// The vectors that the job leaves to the target.
+pub(super) fn vectors_left_out(state: &State, member: Member) -> Result<BTreeSet<String>> {
+    let noted = VECTORS_LEFT_OUT.of_member(member).of(state)?;
+    let names = noted.iter().flat_map(|names| names.split(','));
+    Ok(names.map(str::to_owned).collect())
 }
 
 /// How the job blocks writes to the source; `None` if no run has asked for that.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::commands::backups::reading;
-use crate::commands::diff::RestoredPart;
+use crate::commands::diff::{Comparison, RestoredPart};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::add_to_report;
 use crate::commands::session::earlier_outcome;
@@ -13,17 +13,18 @@ use crate::commands::verify::stage;
 use crate::commands::{diff, reconcile};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
+use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::CollectionName;
 use crate::weaviate::Client;
 
-/// The result of the finished job.
+/// The result of the finished job; `None` for a merge that has something to do again.
 pub(super) async fn answer_again(
     session: &Session,
     client: &Client,
     group: &[ArchivePlan],
     state: &State,
-) -> Result<Outcome> {
+) -> Result<Option<Outcome>> {
     if let Some(began) = state.address.as_deref()
         && began != client.address()
         && !session.is_moved
@@ -36,8 +37,23 @@ pub(super) async fn answer_again(
             .with_kept("nothing was changed by this run")
             .with_hint(format!("pass --restart to restore it at {here}, too")));
     }
+    let (is_merge, different) = (state.spec.identity.merge, Verdict::Different.exit_code());
+    if is_merge && state.exit_code == Some(different) {
+        return Ok(None);
+    }
     for planned in group {
         check_is_as_left(session, planned, state).await?;
+    }
+    let mut verified = Vec::new();
+    for planned in group {
+        let is_wanted = planned.request.verify && !session.is_dry_run;
+        if (is_wanted || is_merge) && planned.request.moves_objects(&planned.archive) {
+            let found = compare(session, planned, state).await?;
+            if is_merge && found.verdict_of_job() == Verdict::Different {
+                return Ok(None);
+            }
+            verified.extend(is_wanted.then_some(found));
+        }
     }
     if !session.is_dry_run {
         // Its run may have been killed before it released them. What is left only keeps them from a prune for a while.
@@ -47,19 +63,18 @@ pub(super) async fn answer_again(
         [_] => "this archive",
         _ => "these archives",
     };
-    session.reporter.event(&Event::Note(&format!(
-        "job {} already restored {archives}; nothing to do",
-        state.job
-    )));
     let mut outcome = earlier_outcome(session, state)?;
-    for planned in group {
-        let request = &planned.request;
-        let is_wanted = request.verify && request.moves_objects(&planned.archive);
-        if is_wanted && !session.is_dry_run {
-            verify_now(session, planned, state, &mut outcome).await?;
-        }
+    for found in &verified {
+        add_comparison(session, found, state, &mut outcome)?;
     }
-    Ok(outcome)
+    let rest = if outcome.exit_code == different {
+        ", but differences were found; pass --merge to write the objects again"
+    } else {
+        "; nothing to do"
+    };
+    let note = format!("job {} already restored {archives}{rest}", state.job);
+    session.reporter.event(&Event::Note(&note));
+    Ok(Some(outcome))
 }
 
 async fn check_is_as_left(session: &Session, planned: &ArchivePlan, state: &State) -> Result<()> {
@@ -82,14 +97,8 @@ fn changed_since(name: &CollectionName, state: &State, why: &str) -> Error {
     .with_hint(match state.spec.identity.merge { true => "to merge again, run the command without --resume", false => "restore under another name, or pass --merge to restore into it; if it is deleted, pass --restart instead of --resume" })
 }
 
-/// Compares the objects, which may have changed although their number has not. If the job was not verified yet, records
-/// the result as its own.
-async fn verify_now(
-    session: &Session,
-    planned: &ArchivePlan,
-    state: &State,
-    outcome: &mut Outcome,
-) -> Result<()> {
+/// Compares the objects, which may have changed although their number has not.
+async fn compare(session: &Session, planned: &ArchivePlan, state: &State) -> Result<Comparison> {
     let folder = session.state.open_job(&state.job)?;
     let rejected = reconcile::read_rejected(&folder, planned.member)?;
     let (request, taken) = (&planned.request, planned.precheck(session).inspect().await?);
@@ -105,7 +114,16 @@ async fn verify_now(
         keeps: request.keeps_existing(),
     };
     let comparison = diff::verify_restore(session, part);
-    let found = session.stop.cuts_short(comparison).await?;
+    session.stop.cuts_short(comparison).await
+}
+
+/// Adds a comparison to the outcome. If the job was not verified yet, records it as the job's own.
+fn add_comparison(
+    session: &Session,
+    found: &Comparison,
+    state: &State,
+    outcome: &mut Outcome,
+) -> Result<()> {
     outcome.exit_code = outcome.exit_code.max(found.verdict_of_job().exit_code());
     let sentences = found.sentences();
     sentences.iter().for_each(|sentence| session.warn(sentence));
@@ -113,6 +131,7 @@ async fn verify_now(
     if stage::WANTED.is_in(state) {
         return Ok(());
     }
+    let folder = session.state.open_job(&state.job)?;
     add_to_report(&folder, "verification", found.report())?;
     add_to_report(&folder, "exit_code", outcome.exit_code.into())?;
     folder.update_state(|state| {

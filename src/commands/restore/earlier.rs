@@ -54,6 +54,8 @@ async fn holds_nothing_of_others(
     let references = planned.fitted.definition.references()?.into_iter();
     let references = references.map(|property| property.name);
     selection.left_out_properties.extend(references);
+    let precheck = planned.precheck(session);
+    selection.left_out.extend(precheck.computed_again(None)?);
     let part = RestoredPart {
         archive: planned.archive.clone(),
         selection,

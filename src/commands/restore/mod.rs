@@ -2,6 +2,7 @@
 
 mod already_done;
 mod cancel;
+mod cautions;
 mod damage;
 pub(super) mod drill;
 mod dry_run;
@@ -25,6 +26,7 @@ use std::sync::atomic::AtomicBool;
 
 use tokio::sync::OnceCell;
 
+use super::access::{Transfer, WithAccess};
 use super::backups::reading::ArchivesInUse;
 use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
 use super::identity::{Guard, check_address};
@@ -33,8 +35,8 @@ use super::request::{RestoreOptions, Work};
 use super::server::Server;
 use super::session::{Claimed, Outcome, Running, Session};
 use super::target::{
-    self, Existing, Indexing, Rules, Target, Wanted, Wording, check_lacks, check_modules,
-    subject_of, take_back_all, to_server, warn_of_erased,
+    self, Caution, Existing, Indexing, NewModel, Rules, Target, Wanted, Wording, check_lacks,
+    check_modules, subject_of, take_back_all, to_server, warn_of_erased,
 };
 use super::verify::stage;
 use super::{indexes, lookup};
@@ -125,6 +127,8 @@ pub(super) struct ArchivePlan {
     selection: Selection,
     /// What the archive contains, once it was read.
     contents: OnceCell<contents::Contents>,
+    /// Empty for a job that continues.
+    cautions: Vec<Caution>,
 }
 
 impl ArchivePlan {
@@ -153,6 +157,7 @@ impl ArchivePlan {
         for warning in omissions::partitions(self)
             .into_iter()
             .chain(omissions::erased(self))
+            .chain(self.cautions.iter().map(|it| it.text.clone()))
         {
             session.warn(&warning);
         }
@@ -244,6 +249,7 @@ pub(super) fn restore<'a>(
                 operation = RestoreOperation::open(session, server, requests)?;
             }
         }
+        operation.access = driver.access;
         operation.adopt_waiting_job()?;
         let outcome = driver.drive(&mut operation).await;
         let outcome = outcome.map_err(|error| operation.explain_damage(driver, error));
@@ -271,6 +277,7 @@ pub(crate) struct RestoreOperation<'a> {
     requests: Vec<RestoreOptions>,
     group: Group,
     in_use: Option<ArchivesInUse>,
+    access: Option<&'a Transfer<'a>>,
     /// The collections whose archives have failed their check in this run.
     damaged: Vec<job::Member>,
     /// True if the run has failed after it has finished some collections.
@@ -290,6 +297,7 @@ impl<'a> RestoreOperation<'a> {
             session,
             requests,
             in_use: None,
+            access: None,
             damaged: Vec::new(),
             has_complete: false,
         })
@@ -310,6 +318,7 @@ impl<'a> RestoreOperation<'a> {
                 request: request.clone(),
                 selection: selection::selection(request, &part.archive, &fitted.definition)?,
                 contents: OnceCell::new(),
+                cautions: Vec::new(),
                 fitted,
                 member,
                 is_in_group: group.identity.is_group(),
@@ -355,12 +364,17 @@ impl Operation for RestoreOperation<'_> {
         indexes::put_back(self.session, &self.client, &earlier.folder).await
     }
 
-    async fn plan(&mut self, _: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
-        let group = self.look().await?;
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
+        let mut group = self.look().await?;
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
         group.iter().try_for_each(questions::check_flat)?;
+        if !earlier.is_some_and(|it| it.continues() || it.is_refused()) {
+            for planned in &mut group {
+                planned.cautions = planned.find_cautions(self.session).await?;
+            }
+        }
         Ok(group)
     }
 
@@ -369,9 +383,7 @@ impl Operation for RestoreOperation<'_> {
         if self.is_retry() {
             return Ok(None);
         }
-        already_done::answer_again(self.session, &self.client, group, finished)
-            .await
-            .map(Some)
+        already_done::answer_again(self.session, &self.client, group, finished).await
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
@@ -400,6 +412,10 @@ impl Operation for RestoreOperation<'_> {
         let planned = group.iter_mut().map(|planned| &mut planned.request);
         for request in planned.chain(&mut self.requests) {
             request.revectorize |= matches!(risk, Risk::Cost(_));
+        }
+        for planned in group.iter_mut().filter(|_| matches!(risk, Risk::Cost(_))) {
+            // The question has included the vectors of an old model.
+            planned.cautions.retain(|it| it.topic != NewModel::TOPIC);
         }
     }
 
@@ -482,7 +498,11 @@ impl Operation for RestoreOperation<'_> {
             .collect();
         let subject = subject_of(&names);
         let verb = verb(session, group, &claimed)?;
-        let error = match session.run(&verb, claimed, &subject).await {
+        let job = WithAccess {
+            verb: &verb,
+            access: self.access,
+        };
+        let error = match session.run(&job, claimed, &subject).await {
             Ok(summary) => return verb.complete_report(&summary).map(|()| summary.into()),
             Err(error) => error,
         };

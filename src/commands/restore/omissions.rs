@@ -1,7 +1,6 @@
 //! What a file of another program lacks: values that a merge erases, and columns that only its path has.
 
 use crate::commands::restore::ArchivePlan;
-use crate::job::ConflictPolicy;
 use crate::model::stored_name;
 use crate::weaviate::Collection;
 
@@ -11,10 +10,7 @@ pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
     let (columns, Collection::Found(there)) = (archive.columns()?, &planned.there) else {
         return None;
     };
-    let replaces = matches!(
-        request.on_conflict,
-        ConflictPolicy::Overwrite | ConflictPolicy::Newer
-    );
+    let replaces = planned.rules().replaces();
     let is_merged = request.merge && request.retry.is_none() && request.moves_objects(archive);
     if !(replaces && is_merged && archive.foreign()?.lacks_definition) {
         return None;
@@ -24,13 +20,6 @@ pub(super) fn erased(planned: &ArchivePlan) -> Option<String> {
         if !columns.properties.contains(&stored_name(&property.name)) {
             lost.push(format!("`{}`", property.name));
         }
-    }
-    if !columns.has_other_vectors && columns.named_vectors.is_empty() {
-        lost.push("any vector".to_owned());
-    } else if !columns.has_other_vectors {
-        let named = there.vectors().ok()?.named.into_iter();
-        let missing = named.filter(|name| !columns.named_vectors.contains(name));
-        lost.extend(missing.map(|name| format!("vector `{name}`")));
     }
     (!lost.is_empty()).then(|| {
         format!(

@@ -79,6 +79,9 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
     if let Some(erased) = omissions::erased(planned) {
         plan.words("erased", erased);
     }
+    for caution in &planned.cautions {
+        plan.words(caution.topic, &caution.text);
+    }
     plan.field("protocol", lookup::protocol(&planned.client));
     plan
 }

@@ -6,9 +6,9 @@ use crate::commands::question::{Question, Risk};
 use crate::commands::restore::plan::plan;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
+use crate::commands::target::{NewModel, reads_references};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::weaviate::Collection;
 
 /// One question for each collection in which a merge may overwrite data.
 pub(in crate::commands) async fn merge_questions(
@@ -64,12 +64,10 @@ async fn cost(
     earlier: Option<&Earlier>,
 ) -> Result<Option<String>> {
     let request = &planned.request;
-    let there = match &planned.there {
-        Collection::Found(there) if request.merge => Some(there),
-        _ => None,
-    };
+    let there = planned.rules().merged_into(&planned.there);
     // The server uses the modules of the target collection, whatever the archive says.
-    let modules = there.unwrap_or(&planned.fitted.definition).vectorizers()?;
+    let mut modules = there.unwrap_or(&planned.fitted.definition).vectorizers()?;
+    modules.retain(|(_, module)| !reads_references(module));
     let is_confirmed = request.revectorize || earlier.is_some_and(Earlier::continues);
     if modules.is_empty() || is_confirmed || !request.moves_objects(&planned.archive) {
         return Ok(None);
@@ -77,17 +75,29 @@ async fn cost(
     let precheck = planned.precheck(session);
     let contents = precheck.contents(there).await;
     let contents = contents.map_err(|error| error.of_member(planned.member))?;
+    let lacking = |vector: &str| {
+        contents
+            .count
+            .saturating_sub(contents.lengths.with_vector(vector))
+    };
+    if modules.iter().all(|(vector, _)| lacking(vector) == 0) {
+        return Ok(None);
+    }
+    // A yes counts as --revectorize, which also replaces the vectors of an old model.
+    let outdated = NewModel::outdated(&precheck.new_models(there)?);
     let mut each = Vec::new();
     for (vector, module) in modules {
-        let missing = contents
-            .count
-            .saturating_sub(contents.lengths.with_vector(&vector));
+        let missing = if outdated.contains(&vector) {
+            contents.count
+        } else {
+            lacking(&vector)
+        };
         if missing > 0 {
             let objects = counted(missing, "object");
             each.push(format!("`{module}` would compute the vectors of {objects}"));
         }
     }
-    Ok((!each.is_empty()).then(|| each.join(", ")))
+    Ok(Some(each.join(", ")))
 }
 
 /// The objects without `properties`, unless the user has said what their members are.

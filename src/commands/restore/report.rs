@@ -41,6 +41,8 @@ impl Member<'_> {
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(self.remarks());
+        let expired = self.target.rules.expired(facts.taken()?.expired);
+        notes.extend(expired.map(|it| it.text));
         notes.extend(conflicts.sentence());
         if self.request.retry.is_some() && conflicts.kept > 0 {
             notes.push(format!(

@@ -36,6 +36,10 @@ impl Part {
     /// one.
     pub fn completed(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
         let mut part = self.clone();
+        let archived = self.archive.last_definition();
+        request
+            .reshape
+            .convert_indexes(archived, &mut part.wanted)?;
         let Some(foreign) = self.archive.foreign() else {
             return Ok(part);
         };

@@ -3,7 +3,6 @@
 use crate::commands::session::Session;
 use crate::commands::target::Rules;
 use crate::error::{Error, Kind, Result};
-use crate::job::ConflictPolicy;
 use crate::model::{DataType, Definition, PropertyType};
 use crate::weaviate::{
     Client, Collection, Fitted, Loss, fit_to, version_numbers, without_default_vectorizer,
@@ -79,11 +78,7 @@ pub(in crate::commands) fn warn_of_erased(
     there: &Collection,
     (rules, with_vectors): (Rules, bool),
 ) -> Result<()> {
-    let replaces = matches!(
-        rules.on_conflict,
-        ConflictPolicy::Overwrite | ConflictPolicy::Newer
-    );
-    let (Collection::Found(found), true) = (there, rules.merge && replaces) else {
+    let (Collection::Found(found), true) = (there, rules.replaces()) else {
         return Ok(());
     };
     let name = found.name()?;

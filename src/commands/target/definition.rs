@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::commands::target::Caution;
+use crate::commands::target::index_type::{is_compressed, kept_settings};
 use crate::commands::target::modules::without_modules;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, set_member};
@@ -29,6 +31,8 @@ pub(in crate::commands) struct Wanted {
     pub definition: Definition,
     /// The changes to the source's definition; empty if the user asked for none.
     pub changes: Vec<String>,
+    /// What these changes cost.
+    pub cautions: Vec<Caution>,
 }
 
 impl Reshape {
@@ -52,6 +56,7 @@ impl Reshape {
             return Ok(Wanted {
                 definition: source,
                 changes: Vec::new(),
+                cautions: Vec::new(),
             });
         }
         let base = match &self.schema {
@@ -72,7 +77,49 @@ impl Reshape {
         Ok(Wanted {
             definition,
             changes,
+            cautions: Vec::new(),
         })
+    }
+
+    /// Removes the settings of its old type from each vector index whose type the patch has changed.
+    ///
+    /// This is a step of its own, because the identity of a restore holds the definition without it.
+    pub(in crate::commands) fn convert_indexes(
+        &self,
+        source: &Definition,
+        wanted: &mut Wanted,
+    ) -> Result<()> {
+        let Some(patch) = &self.patch else {
+            return Ok(());
+        };
+        let old = self.schema.as_ref().unwrap_or(source).value()?;
+        let named = patch["vectorConfig"].as_object().into_iter().flatten();
+        let named = named.map(|(name, _)| vec!["vectorConfig", name.as_str()]);
+        for mut path in named.chain([Vec::new()]) {
+            let [old, patch] = [&old, patch].map(|it| path.iter().fold(it, |it, name| &it[*name]));
+            let Some(mut settings) = kept_settings(old, patch) else {
+                continue;
+            };
+            if let Some(asked) = patch.get("vectorIndexConfig") {
+                merge(&mut settings, asked);
+            }
+            path.push("vectorIndexConfig");
+            let place = path.join(".");
+            // HFresh always compresses.
+            let stays_compressed = is_compressed(&settings) || patch["vectorIndexType"] == "hfresh";
+            if is_compressed(&old["vectorIndexConfig"]) && !stays_compressed {
+                let text = format!(
+                    "the new type of index does not get the compression of the old one; to choose one, set it in `{place}` of the patch"
+                );
+                let topic = "compression";
+                wanted.cautions.push(Caution { topic, text });
+            }
+            wanted.changes.push(format!("{place} to {settings}"));
+            let mut value = wanted.definition.value()?;
+            set_member(&mut value, &path, settings)?;
+            wanted.definition = Definition::parse(value.to_string())?;
+        }
+        Ok(())
     }
 
     pub(in crate::commands) fn change(&self, base: Definition) -> Result<Definition> {

@@ -12,8 +12,10 @@ mod created;
 mod creation;
 mod definition;
 mod existing;
+mod expiry;
 mod findability;
 mod group;
+mod index_type;
 mod left;
 mod modules;
 mod plan;
@@ -23,6 +25,7 @@ mod replicas;
 mod restart;
 mod searchable;
 mod tenants;
+mod vectors;
 mod windows;
 
 use std::sync::Arc;
@@ -46,6 +49,7 @@ pub(super) use creation::Made;
 pub use definition::Reshape;
 pub(super) use definition::Wanted;
 pub(super) use existing::Existing;
+pub(super) use expiry::Expiry;
 pub(super) use group::{
     Finished, decode_definitions, dependents, encode_definitions, subject_of, take_back_all,
     with_complete,
@@ -58,6 +62,7 @@ pub(super) use references::{BadReference, bad_reference};
 pub(super) use restart::{make_room, restart_questions};
 pub(super) use searchable::{Indexing, Writer};
 pub(super) use tenants::{Aliases, has_aliases};
+pub(super) use vectors::{NewModel, reads_references, spellings, undefined_vectors, vector_names};
 
 /// How messages name the end that the data comes from.
 #[derive(Clone, Copy, Debug)]
@@ -90,6 +95,13 @@ impl Wording {
     pub fn merge_or_new(self) -> String {
         format!("pass --merge to {} into it, or {}", self.verb, self.or_new)
     }
+}
+
+/// Something that a job will do and that the user may not expect. It is a line of the plan and a warning.
+#[derive(Clone, Debug)]
+pub(super) struct Caution {
+    pub topic: &'static str,
+    pub text: String,
 }
 
 /// What to accept if the collection exists, or if the server creates it with differences.

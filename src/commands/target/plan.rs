@@ -9,6 +9,7 @@ use crate::commands::target::properties::Additions;
 use crate::count::{counted, grouped};
 use crate::event::Plan;
 use crate::job::ConflictPolicy;
+use crate::model::Definition;
 use crate::weaviate::{Collection, Fitted};
 
 const IS_ALIAS: &str = "no, but an alias has this name";
@@ -23,6 +24,20 @@ pub(in crate::commands) fn describe_existence(plan: &mut Plan, there: &Collectio
 }
 
 impl Rules {
+    /// The definition of the collection to merge into, if there is one.
+    pub fn merged_into<'a>(&self, there: &'a Collection) -> Option<&'a Definition> {
+        match there {
+            Collection::Found(found) if self.merge => Some(found),
+            _ => None,
+        }
+    }
+
+    /// True if existing objects that differ may be overwritten.
+    pub fn replaces(&self) -> bool {
+        let policy = self.on_conflict;
+        self.merge && matches!(policy, ConflictPolicy::Overwrite | ConflictPolicy::Newer)
+    }
+
     /// Adds the definition, its changes, and what the server or the collection to merge into lacks.
     pub fn describe_definition(
         &self,

@@ -17,10 +17,6 @@ pub(crate) struct ColumnPlan {
     pub lines: Vec<String>,
     /// The properties that get values.
     pub properties: BTreeSet<String>,
-    /// The named vectors that have a column of their own.
-    pub named_vectors: BTreeSet<String>,
-    /// True if another column has vectors.
-    pub has_other_vectors: bool,
     pub advice: Advice,
 }
 
@@ -289,10 +285,6 @@ impl Columns {
             match &target {
                 _ if column.kind == "empty" => {}
                 Target::Property(name) => plan.properties.extend([name.clone()]),
-                Target::NamedVector(name) => plan.named_vectors.extend([name.clone()]),
-                Target::Vector | Target::Vectors | Target::Additional => {
-                    plan.has_other_vectors = true
-                }
                 _ => {}
             }
             let mut words = match target {

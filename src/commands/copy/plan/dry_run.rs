@@ -142,6 +142,7 @@ async fn count_conflicts(
         (&ends.source, source),
         (&ends.target, found),
         (&active, planned.renames.clone()),
-    )?;
+    )?
+    .only(&planned.selection);
     session.stop.cuts_short(comparison.count()).await
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod alias;
 pub(super) mod blocked_writes;
+mod cautions;
 pub(super) mod dry_run;
 pub(super) mod questions;
 
@@ -62,6 +63,11 @@ pub(in crate::commands::copy) fn plan_with(
             "time to live",
             format!("expired objects are left out; {words}"),
         );
+    } else if ends.found.definition.has_ttl().is_ok_and(|has| has) {
+        plan.field("time to live", "expired objects are left out");
+    }
+    for caution in &planned.cautions {
+        plan.words(caution.topic, &caution.text);
     }
     match request.sync {
         Some(limit) => plan

@@ -42,6 +42,8 @@ pub(in crate::commands::restore) struct Contents {
     pub unfit_values: BTreeMap<String, Affected>,
     /// Ids that occur more than once in a document of another program, by tenant.
     pub repeated: BTreeMap<Tenant, Repeated>,
+    /// The number of objects that have expired by the time to live of the target.
+    pub expired: u64,
 }
 
 impl Contents {
@@ -145,6 +147,29 @@ async fn read(
     }
     reader.found.distinct_ids = ids.map(|ids| ids.len() as u64);
     Ok(reader.found)
+}
+
+/// The number of selected objects. Reads the archive.
+pub(super) async fn count(
+    archive: &Archive,
+    selection: Selection,
+    mut stop: impl FnMut() -> Result<()>,
+) -> Result<u64> {
+    let (source, mut count) = (archive.source().only(selection), 0);
+    for bounds in source.lanes() {
+        let mut lane = Lane::alone(bounds);
+        loop {
+            stop()?;
+            let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
+            count += page.keys.len() as u64;
+            if page.is_last {
+                break;
+            }
+            lane.cursor = page.end;
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(count)
 }
 
 struct Reader {

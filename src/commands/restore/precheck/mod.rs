@@ -8,15 +8,18 @@ mod misfits;
 pub(super) mod selection;
 pub(super) mod tenants;
 mod values;
+mod vectors;
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, Selection};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
+use crate::commands::target::Expiry;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::model::{CollectionName, Definition, Tenant};
@@ -52,6 +55,9 @@ pub(super) struct SelectedPart {
     /// The number of distinct ids in each tenant; empty without tenants, and in jobs of earlier releases.
     #[serde(default)]
     pub tenants: Vec<(Tenant, u64)>,
+    /// The number of objects that had expired at the start.
+    #[serde(default)]
+    pub expired: u64,
 }
 
 impl Precheck<'_> {
@@ -65,6 +71,24 @@ impl Precheck<'_> {
             Collection::Found(definition) => Some(definition),
             Collection::Missing | Collection::Alias(_) => None,
         })
+    }
+
+    /// The number of restored objects that `target` will delete, by the clock of its server.
+    async fn count_expired(&self, found: &Contents, target: &Definition) -> Result<u64> {
+        if !Expiry::is_by_property(target)? {
+            return Ok(0);
+        }
+        let mut restored = selection(self.request, self.archive, self.definition)?;
+        self.choose_tenants(found, &mut restored)?;
+        let (policy, look) = (self.session.context().policy, || self.client.server_time());
+        let now = policy.run("read the server's time", look).await?;
+        let now = now.unwrap_or_else(|| Timestamp::now().as_millisecond());
+        match Expiry::on_arrival(restored, target, now)? {
+            Some(expired) => {
+                contents::count(self.archive, expired, || self.session.stop.check()).await
+            }
+            None => Ok(0),
+        }
     }
 
     /// The summary of the archived objects. Reads the archive only once.
@@ -86,7 +110,12 @@ impl Precheck<'_> {
                 with_types: !self.request.reshape.is_empty(),
                 state: &self.session.state,
             };
-            read_contents(self.archive, &measure, || self.session.stop.check()).await
+            let mut found =
+                read_contents(self.archive, &measure, || self.session.stop.check()).await?;
+            found.expired = self
+                .count_expired(&found, there.unwrap_or(self.definition))
+                .await?;
+            Ok::<_, Error>(found)
         };
         let as_damage = |error: Error| {
             if error.kind() != Kind::Difference || !self.archive.is_ours() {

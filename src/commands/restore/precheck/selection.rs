@@ -47,6 +47,8 @@ impl Precheck<'_> {
                 .filter(|name| !contents.strange_properties.contains_key(*name));
             selection.left_out_properties.extend(nulls.cloned());
             self.choose_tenants(contents, &mut selection)?;
+            let of_target = self.vectors_of_target(contents, there.as_ref())?;
+            selection.left_out.extend(of_target);
             selection.lengths = self.wanted_lengths(contents, there).await?;
             self.name_misfits(contents, &selection).await?;
             for (name, some) in &contents.strange_vectors {
@@ -73,6 +75,7 @@ impl Precheck<'_> {
             repeated: repeated_objects,
             distinct_ids: self.contents.get().and_then(|found| found.distinct_ids),
             tenants,
+            expired: self.contents.get().map_or(0, |found| found.expired),
         })
     }
 

@@ -1,0 +1,69 @@
+//! The vectors that a restore leaves to the target: it neither writes nor compares them.
+
+use std::collections::BTreeSet;
+
+use crate::commands::restore::precheck::Precheck;
+use crate::commands::restore::precheck::contents::Contents;
+use crate::commands::target::{NewModel, spellings, undefined_vectors, vector_names};
+use crate::error::Result;
+use crate::model::Definition;
+
+/// `there` is always the definition of the collection to merge into.
+impl Precheck<'_> {
+    /// The restored vectors for which the target has another vectorizer than the archive.
+    pub fn new_models(&self, there: Option<&Definition>) -> Result<Vec<NewModel>> {
+        let is_undefined = self.archive.foreign().is_some_and(|it| it.lacks_definition);
+        if is_undefined || !self.request.moves_vectors(self.archive) {
+            return Ok(Vec::new());
+        }
+        NewModel::all(self.archive.last_definition(), self.definition, there)
+    }
+
+    /// The vectors that the server computes with its new model.
+    pub fn computed_again(&self, there: Option<&Definition>) -> Result<BTreeSet<String>> {
+        if !self.request.revectorize {
+            return Ok(BTreeSet::new());
+        }
+        Ok(NewModel::outdated(&self.new_models(there)?))
+    }
+
+    /// The vectors of existing objects that the archive may lack. Our own archives hold all that their collection had.
+    pub fn optional_vectors(&self, there: Option<&Definition>) -> Result<Vec<String>> {
+        match there.filter(|_| self.request.moves_vectors(self.archive)) {
+            None => Ok(Vec::new()),
+            Some(there) if self.archive.is_ours() => {
+                undefined_vectors(self.archive.last_definition(), there)
+            }
+            Some(there) => vector_names(there),
+        }
+    }
+
+    /// Those of them that it lacks, each with the number of objects without it.
+    pub fn missing_vectors(
+        &self,
+        contents: &Contents,
+        there: Option<&Definition>,
+    ) -> Result<Vec<(String, u64)>> {
+        let mut all = Vec::new();
+        for vector in self.optional_vectors(there)? {
+            let names = spellings(there.unwrap_or(self.definition), &vector)?;
+            let found = names.iter().map(|name| contents.lengths.with_vector(name));
+            let missing = contents.count.saturating_sub(found.sum());
+            all.extend((missing > 0).then_some((vector, missing)));
+        }
+        Ok(all)
+    }
+
+    /// The vectors that the server computes again, and those that no object of the archive has.
+    pub(super) fn vectors_of_target(
+        &self,
+        contents: &Contents,
+        there: Option<&Definition>,
+    ) -> Result<BTreeSet<String>> {
+        let mut all = self.computed_again(there)?;
+        for (vector, missing) in self.missing_vectors(contents, there)? {
+            all.extend((missing == contents.count).then_some(vector));
+        }
+        Ok(all)
+    }
+}

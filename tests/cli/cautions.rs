@@ -1,0 +1,227 @@
+//! Jobs that could succeed with a result that nobody wants: erased or outdated vectors, expired objects, lost settings of
+//! an index, and a merge that is not repeated.
+
+use elysiactl::sandbox::Settings;
+use serde_json::{Value, json};
+use support::program::{Ended, Moment, World};
+use uuid::Uuid;
+
+const MODULE: &str = "text2vec-ollama";
+const BATCHES: (&str, &str) = ("POST", "/v1/batch/objects");
+/// Both make a new collection from `Plant`, whose name follows.
+const VERBS: [&str; 2] = ["col restore plants.json --name", "col copy Plant"];
+
+/// A document with three objects, two of them with a past date. Each also has the members of `vectors`.
+fn plants(mut schema: Value, vectors: &Value) -> Value {
+    schema["class"] = json!("Plant");
+    schema["properties"] = json!([{"name": "until", "dataType": ["date"]}]);
+    let objects = [2001, 2002, 2999].map(|year| {
+        let mut object = vectors.clone();
+        object["id"] = json!(Uuid::from_u128(year).to_string());
+        object["properties"] = json!({"until": format!("{year}-01-01T00:00:00Z")});
+        object
+    });
+    json!({"metadata": {"type": "full-backup"}, "schema": schema, "objects": objects})
+}
+
+fn write(world: &World, name: &str, content: &Value) {
+    std::fs::write(world.at(name), content.to_string()).unwrap();
+}
+
+/// A server on which this document is restored from `plants.json`.
+fn restored(document: &Value) -> World {
+    let world = World::new(Settings {
+        modules: vec![MODULE.to_owned(), "ref2vec-centroid".to_owned()],
+        ttl_schedule: true,
+        ..Settings::default()
+    });
+    write(&world, "plants.json", document);
+    world.run("col restore plants.json").with(0);
+    world
+}
+
+fn unnamed() -> Value {
+    json!({"vector": [1, 0]})
+}
+
+fn named() -> Value {
+    json!({"vectors": {"a": [1, 0], "b": [0, 1]}})
+}
+
+fn two_vectors(vectorizer: &Value) -> Value {
+    let vector = json!({"vectorizer": vectorizer, "vectorIndexType": "hnsw"});
+    json!({"vectorConfig": {"a": vector, "b": vector}})
+}
+
+fn has(ended: &Ended, words: &str) -> bool {
+    ended.stdout.contains(words) || ended.stderr.contains(words)
+}
+
+#[track_caller]
+fn says(ended: &Ended, words: &str) {
+    assert!(has(ended, words), "{ended:#?}");
+}
+
+#[test]
+fn a_merge_keeps_the_vectors_that_a_file_lacks_in_equal_objects() {
+    let (two, only_a) = (
+        two_vectors(&json!({"none": {}})),
+        json!({"vectors": {"a": [1, 0]}}),
+    );
+    for (schema, all, fewer) in [(json!({}), unnamed(), json!({})), (two, named(), only_a)] {
+        let world = restored(&plants(schema.clone(), &all));
+        let before = world.store().dump("Plant");
+        write(&world, "fewer.json", &plants(schema, &fewer));
+        says(
+            &world.run("col restore fewer.json --merge").with(15),
+            "lose their vectors",
+        );
+        let ended = world
+            .run("col restore fewer.json --merge --force --verify")
+            .with(0);
+        says(&ended, "lose their vectors");
+        assert!(!has(&ended, "is unknown"), "{ended:#?}");
+        assert_eq!(world.store().dump("Plant"), before);
+        let ended = world.run("col restore plants.json --merge --force").with(0);
+        assert!(!has(&ended, "lose their"), "{ended:#?}");
+    }
+}
+
+#[test]
+fn vectors_of_an_old_model_are_left_to_the_server_or_kept_with_a_warning() {
+    let patch =
+        |settings: Value| json!({"vectorConfig": {"b": {"vectorizer": {MODULE: settings}}}});
+    for verb in VERBS {
+        let world = restored(&plants(
+            two_vectors(&json!({MODULE: {"model": "old"}})),
+            &named(),
+        ));
+        write(&world, "model.json", &patch(json!({"model": "new"})));
+        write(
+            &world,
+            "address.json",
+            &patch(json!({"apiEndpoint": "http://127.0.0.1:1"})),
+        );
+        let ended = world
+            .run(&format!("{verb} Kept --schema-patch model.json"))
+            .with(0);
+        says(&ended, "the old vectors `b` are kept");
+        world
+            .run(&format!(
+                "{verb} Moved --schema-patch address.json --revectorize"
+            ))
+            .with(0);
+        for name in ["Kept", "Moved"] {
+            assert_eq!(world.store().dump(name), world.store().dump("Plant"));
+        }
+
+        // The first run decides for the whole job.
+        let words =
+            format!("{verb} New --schema-patch model.json --batch-size 1 --workers 1 --verify");
+        world.run_killed(
+            &format!("{words} --revectorize"),
+            2,
+            BATCHES,
+            Moment::Before,
+        );
+        world.run(&format!("{words} --resume")).with(0);
+        assert_eq!(world.store().count("New"), 3);
+        for (old, new) in world
+            .store()
+            .dump("Plant")
+            .iter()
+            .zip(world.store().dump("New"))
+        {
+            assert_eq!(old.vectors.get("a"), new.vectors.get("a"));
+            assert_ne!(old.vectors.get("b"), new.vectors.get("b"));
+        }
+    }
+}
+
+#[test]
+fn centroids_cost_nothing_and_are_lost_without_references() {
+    let world = restored(&plants(
+        json!({"vectorizer": "ref2vec-centroid"}),
+        &json!({}),
+    ));
+    for verb in VERBS {
+        let ended = world.run(&format!("{verb} New --skip-references --dry-run"));
+        says(&ended.with(0), "--vectorizer none keeps them");
+    }
+}
+
+#[test]
+fn objects_that_the_target_will_delete_are_announced() {
+    let rule = json!({"objectTtlConfig": {"enabled": true, "deleteOn": "until", "defaultTtl": 0}});
+    for verb in VERBS {
+        let world = restored(&plants(json!({}), &unnamed()));
+        write(&world, "rule.json", &rule);
+        for flag in ["--dry-run", ""] {
+            let ended = world
+                .run(&format!("{verb} New --schema-patch rule.json {flag}"))
+                .with(0);
+            says(&ended, "will delete 2 expired objects");
+            says(&ended, r#"{"objectTtlConfig":null}"#);
+        }
+    }
+}
+
+#[test]
+fn an_index_of_a_new_type_keeps_its_distance_and_a_shared_compression() {
+    let settings = json!({"distance": "dot", "ef": 9, "bq": {"enabled": true}});
+    for verb in VERBS {
+        let world = restored(&plants(json!({"vectorIndexConfig": settings}), &unnamed()));
+        for (name, kind) in [("Flat", "flat"), ("Fresh", "hfresh")] {
+            write(&world, "type.json", &json!({"vectorIndexType": kind}));
+            world
+                .run(&format!("{verb} {name} --schema-patch type.json"))
+                .with(0);
+            let made = &world.store().definition(name).unwrap()["vectorIndexConfig"];
+            assert_eq!(made["distance"], "dot");
+            assert_eq!(made["ef"], Value::Null);
+            assert_eq!(made["bq"]["enabled"] == true, kind == "flat");
+        }
+    }
+}
+
+#[test]
+fn a_clear_by_re_creation_warns_of_trained_compression() {
+    let schema = json!({"vectorIndexConfig": {"sq": {"enabled": true}}});
+    let world = restored(&plants(schema, &unnamed()));
+    for (method, warns) in [("by-id", false), ("auto", true)] {
+        let ended = world
+            .run(&format!("col clear Plant --force --method {method}"))
+            .with(0);
+        assert_eq!(has(&ended, "trained SQ compression"), warns, "{ended:#?}");
+    }
+}
+
+#[test]
+fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences() {
+    let world = restored(&plants(json!({}), &unnamed()));
+    let (store, id) = (world.store(), Uuid::from_u128(2001));
+    let before = store.dump("Plant");
+    let merge = || {
+        world
+            .run("col restore plants.json --merge --force --resume")
+            .with(0)
+    };
+    merge();
+    says(&merge(), "nothing to do");
+
+    let mut changed = (*store.object("Plant", "", id).unwrap()).clone();
+    changed.vector = Some([5.0, 5.0].into());
+    store.put("Plant", "", id, Some(changed));
+    says(&merge(), "1 overwritten");
+    assert_eq!(store.dump("Plant"), before);
+
+    for mut job in world.jobs() {
+        job.exit_code = Some(13);
+        write(
+            &world,
+            &format!("state/elysiactl/jobs/{}/state.json", job.job),
+            &json!(job),
+        );
+    }
+    says(&merge(), "3 equal");
+}
