@@ -168,6 +168,9 @@ async fn groups_end_alike(store: StoreKind, workers: u32) {
         let found = (outcome.exit_code, outcome.tally.accepted as usize);
         assert_eq!(found, (0, OBJECTS), "{moment}: {outcome:?}");
         assert!(dump(&sandbox) == end, "{moment}: the collections differ");
+        for name in COLLECTIONS {
+            support::assert_findable(sandbox.store(), name, &moment);
+        }
         check_batches(&scene, picture, &ear, &moment);
         for job in scene.jobs() {
             assert!(!job.is_running && job.state.unwrap().is_done, "{moment}");
@@ -238,6 +241,7 @@ async fn a_group_that_moves_has_the_same_result_from_every_moment() {
             }
             let (store, copy) = (sandbox.store(), format!("{name}Copy"));
             assert!(store.dump(&copy) == objects, "{moment}: {copy} differs");
+            support::assert_findable(store, &copy, &moment);
             assert_eq!(store.aliases()[&format!("{name}Current")], copy);
             assert!(store.read_only_shards(name).is_empty(), "{moment}");
         }

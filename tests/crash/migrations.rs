@@ -46,6 +46,7 @@ async fn server(definition: &Value) -> Sandbox {
 fn check(store: &Store, source: &Value, moment: &str) {
     let is_equal = store.dump(COLLECTION) == store.dump("Copy");
     assert!(is_equal, "{moment}: the copy differs");
+    support::assert_findable(store, "Copy", moment);
     assert_eq!(store.count("Copy"), OBJECTS, "{moment}");
     assert_eq!(store.aliases()["Current"], "Copy", "{moment}");
     let blocked = store.read_only_shards(COLLECTION);

@@ -201,6 +201,9 @@ fn check_places(scene: &Scene, picture: &Picture, sandbox: &Sandbox, end: &End, 
         sandbox.store().dump(COLLECTION) == end.objects,
         "{moment}: the collection differs"
     );
+    for name in [COLLECTION, "Copy"] {
+        support::assert_findable(sandbox.store(), name, moment);
+    }
     if let Deed::Copy = scene.deed {
         assert!(
             sandbox.store().dump("Copy") == end.objects,

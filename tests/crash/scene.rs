@@ -200,6 +200,18 @@ impl Scene {
         session.state = session
             .state
             .wrapping(move |store| Box::new(WatchedStore(watching.clone(), store)));
+        let watching = Arc::downgrade(&camera);
+        sandbox.on_request(move |request| {
+            let is_batch = request.path.ends_with("/BatchObjects")
+                || request.path.starts_with("/v1/batch/objects");
+            if is_batch
+                && request.method == "POST"
+                && request.status.is_some()
+                && let Some(camera) = watching.upgrade()
+            {
+                camera.shoot("a batch is stored and not indexed".to_owned());
+            }
+        });
         let server = sandbox.connection();
         let outcome = match &self.deed {
             Deed::Backup(..) => {

@@ -260,6 +260,10 @@ impl Judge<'_> {
             _ if self.outcome.is_success => self.check_result(subject)?,
             _ => {}
         }
+        if let Some(site) = command.target_site().filter(|_| self.outcome.is_success) {
+            let missed = self.sites.store(site).unfindable(&self.task.target);
+            require(missed.is_empty(), "no search finds some objects", missed)?;
+        }
         if let Some(foreign) = &self.outcome.foreign {
             let store = self.sites.store(command.target_site().unwrap());
             let mut found = store.dump(&self.task.target);

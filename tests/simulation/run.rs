@@ -205,7 +205,10 @@ impl Disturber {
                 from_now_on(sandbox::Fault::ResetBefore);
                 self.bucket_fault = Some((StoreFault::ResetBefore, u32::MAX));
             }
-            Fault::KillAfter => self.signal(Signal::KILL),
+            Fault::KillAfter => {
+                self.signal(Signal::KILL);
+                from_now_on(sandbox::Fault::ResetAfter);
+            }
             Fault::KillLater => self.kill_later(),
             Fault::Signal => self.signal(Signal::TERM),
             Fault::SecondSignal => [Signal::INT, Signal::TERM]

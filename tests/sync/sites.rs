@@ -79,6 +79,7 @@ impl Sites {
         let (ours, theirs) = (source.dump(name), standby.dump(name));
         let counts = (ours.len(), theirs.len());
         assert!(ours == theirs, "{moment}: the objects differ: {counts:?}");
+        support::assert_findable(standby, name, moment);
     }
 }
 

@@ -3,9 +3,22 @@
 use std::path::Path;
 
 use elysiactl::commands::{Outcome, restore, verify};
+use elysiactl::sandbox::Store;
 use uuid::Uuid;
 
 use crate::{COLLECTION, Fixture};
+
+/// Requires that every index of every replica has each object of a collection.
+#[track_caller]
+pub fn assert_findable(store: &Store, name: &str, what: &str) {
+    let missed = store.unfindable(name);
+    assert!(
+        missed.is_empty(),
+        "{what}: no search finds {} objects of {name}, such as {:?}",
+        missed.len(),
+        missed[0]
+    );
+}
 
 impl Fixture {
     /// Removes all faults, then requires that the archive is intact and equals the collection except for the ids in
@@ -32,6 +45,7 @@ impl Fixture {
             found.len(),
             expected.len()
         );
+        assert_findable(self.store(), name, what);
     }
 
     /// True if the destination has no file or folder that looks like an archive.

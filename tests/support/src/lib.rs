@@ -19,6 +19,7 @@ mod requests;
 mod server;
 mod session;
 
+pub use checks::assert_findable;
 pub use fixture::{Builder, COLLECTION, Fixture};
 pub use recorder::Recorder;
 pub use requests::{backup_request, clear_request, copy_request, restore_request};

@@ -333,7 +333,8 @@ impl World {
             .collect()
     }
 
-    /// Requires that two collections are equal in every object, every bit of every vector and every setting.
+    /// Requires that two collections are equal in every object, every bit of every vector and every setting, and that
+    /// searches find the objects of the second.
     #[track_caller]
     pub fn assert_equal(&self, one: &str, other: &str) {
         assert!(
@@ -342,6 +343,7 @@ impl World {
             self.store().count(one),
             self.store().count(other)
         );
+        crate::assert_findable(self.store(), other, "equal objects");
         let nameless = |name: &str| {
             let mut definition = self.store().definition(name).expect("there");
             definition["class"] = Value::Null;
