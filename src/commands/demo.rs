@@ -1,6 +1,6 @@
 //! `demo`: runs this program against a sandbox with data; kills it, interrupts the network, and resumes.
 //!
-//! Every number in the output comes from a comparison of the two collections or from the sandbox's request log.
+//! Every number in the output comes from a comparison of the two collections, from searches or from the sandbox.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -9,8 +9,10 @@ use std::time::{Duration, Instant};
 
 use crate::count::{counted, grouped};
 use crate::error::{Error, IoContext, Kind, Result};
+use crate::model::{CollectionName, Tenant};
 use crate::sandbox::{Fault, RequestInfo, Rule, Sandbox, Settings, When};
 use crate::sync::Mutex;
+use crate::weaviate::{Client, Embedding, Index, Query, Role};
 
 const COLLECTION: &str = "Article";
 const COPY: &str = "ArticleRestored";
@@ -48,6 +50,7 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
     verify(&stage, &archive, say).await?;
     restore_cut_off_killed_and_resumed(&stage, &sandbox, &archive, objects, say).await?;
     compare(&sandbox, COPY, say)?;
+    search(&sandbox, say).await?;
     clear_and_restore(&stage, &sandbox, &archive, say).await?;
     compare_with_copy(&sandbox, say)?;
     sandbox.stop().await;
@@ -298,9 +301,18 @@ async fn restore_cut_off_killed_and_resumed(
         When::Nth(7..=7),
         Fault::Restart(Duration::from_millis(300)),
     ));
-    stage
-        .be_killed(&words, ("POST", path, (batches / 2).max(9)))
-        .await?;
+    let last = (batches / 2).max(9);
+    // A server does not finish the requests of a client that is gone.
+    sandbox.faults().add(Rule::new(
+        "POST",
+        path,
+        When::Nth(last as u64..=u64::MAX),
+        Fault::ResetAfter,
+    ));
+    stage.be_killed(&words, ("POST", path, last)).await?;
+    while !sandbox.is_idle() {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
     let before = sandbox.count("POST", path);
     if sandbox.faults().struck(lost) == 0 || sandbox.faults().struck(away) == 0 {
         return Err(Error::new(
@@ -310,8 +322,10 @@ async fn restore_cut_off_killed_and_resumed(
     }
     say("restore: continued after a lost reply and a server that was down for 0.3 s");
     say(&format!(
-        "restore: killed (SIGKILL) after {before} of about {batches} batches"
+        "restore: killed (SIGKILL) after {before} of about {batches} batches, with {} stored and not indexed",
+        counted(sandbox.store().unfindable(COPY).len() as u64, "object")
     ));
+    sandbox.faults().clear();
     stage.succeed(&words).await?;
     let sent = sandbox.count("POST", path);
     let needed = objects.div_ceil(BATCH);
@@ -343,6 +357,44 @@ fn compare(sandbox: &Sandbox, copy: &str, say: &(dyn Fn(&str) + Sync)) -> Result
         "compared {} objects of `{COLLECTION}` and `{copy}`, every property and every bit of every vector: equal",
         grouped(original.len() as u64)
     ));
+    Ok(())
+}
+
+/// Asks the vector index of the restored collection for every object of the original, a batch at a time.
+async fn search(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
+    let client = Client::new(&sandbox.connection(), Role::Target)?;
+    let ids: Vec<String> = sandbox
+        .store()
+        .dump(COLLECTION)
+        .iter()
+        .map(|it| it.id.to_string())
+        .collect();
+    let near = Embedding {
+        numbers: vec![1.0; DIMENSIONS],
+        row_length: None,
+    };
+    let mut found = 0;
+    for among in ids.chunks(BATCH) {
+        let query = Query {
+            collection: &CollectionName::parse(COPY)?,
+            tenant: &Tenant::NONE,
+            index: &Index::Vector(String::new()),
+            near: &near,
+            among,
+            limit: BATCH as u32,
+            with_distances: false,
+        };
+        found += client.hits(query).await?.len();
+    }
+    let result = format!(
+        "vector searches find {} of {} objects in `{COPY}`",
+        grouped(found as u64),
+        grouped(ids.len() as u64)
+    );
+    if found != ids.len() {
+        return Err(Error::new(Kind::Difference, result));
+    }
+    say(&result);
     Ok(())
 }
 
