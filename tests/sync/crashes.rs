@@ -13,7 +13,7 @@ use support::program::Moment;
 use crate::sites::{Sites, add_property, delete, update};
 
 const FLAGS: &str = "--activate-tenants --max-deletes 100% --batch-size 4 --workers 1";
-/// Without `ELYSIACTL_TEST_WHOLE`, one of this many crash points is tried.
+/// Without `ELYSIACTL_TEST_WHOLE`, one of this many crash points is tried, and the one after each batch.
 const EVERY: u64 = 11;
 
 fn copy_folder(from: &Path, to: &Path) {
@@ -39,11 +39,20 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
     copy_folder(&state, &saved);
     let before = sites.standby.sandbox.requests().len();
     sites.sync(FLAGS).with(0);
-    let requests = (sites.standby.sandbox.requests().len() - before) as u64;
+    let log = sites.standby.sandbox.requests().split_off(before);
+    let requests = log.len() as u64;
+    let batches = (1..)
+        .zip(&log)
+        .filter(|(_, it)| it.method == "POST" && it.path.starts_with("/v1/batch/objects"));
     let points = (1..=requests).flat_map(|it| [(it, Moment::Before), (it, Moment::After)]);
     let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
     let points: Vec<_> = points
         .step_by(if is_whole { 1 } else { EVERY as usize })
+        .chain(
+            batches
+                .filter(|_| !is_whole)
+                .map(|(number, _)| (number, Moment::After)),
+        )
         .collect();
     for &(number, moment) in &points {
         source.restore(&servers[0]);
