@@ -16,7 +16,7 @@ use super::server::{Server, Servers};
 use super::session::notes::{RUN, age};
 use super::session::shares::{RUN_ID, SHARES};
 use super::session::{Running, Session};
-use super::{backup, clear, copy, restore};
+use super::{backup, check, clear, copy, restore};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
@@ -281,6 +281,9 @@ pub(crate) fn cancel<'a>(
         }
         match state.spec.identity.kind {
             JobKind::Backup => backup::cancel(session, server, folder).await,
+            JobKind::Restore if state.spec.identity.is_repair() => {
+                check::cancel(session, server, folder).await
+            }
             JobKind::Restore => {
                 // A damaged request must not keep the job from being cancelled.
                 let archives = match Recorded::of_job(&session.state, &state)

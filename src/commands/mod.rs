@@ -7,6 +7,7 @@ mod access;
 mod assurance;
 mod backup;
 mod backups;
+mod check;
 mod checkpoint;
 mod clear;
 mod collections;
@@ -57,6 +58,7 @@ pub use backups::{
     prune, show_archive,
 };
 pub(crate) use backups::{details_at, outline_at, rekey};
+pub(crate) use check::{CheckReport, check_indexes};
 pub(crate) use checkpoint::fetch;
 pub use clear::ClearPlan;
 pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise};

@@ -11,7 +11,9 @@ pub(super) enum Step {
     DeleteCollection,
     CreateTenants,
     WriteObjects,
+    UpdateObjects,
     DeleteObjects,
+    ActivateTenants,
     BlockWrites,
     ListShards,
     CreateAlias,
@@ -25,6 +27,8 @@ impl Step {
             Step::DeleteCollection => &["delete_collections"],
             Step::CreateTenants => &["create_tenants"],
             Step::WriteObjects => &["create_data", "update_data"],
+            Step::UpdateObjects => &["update_data"],
+            Step::ActivateTenants => &["update_tenants"],
             Step::DeleteObjects => &["delete_data"],
             // Shards count as tenants.
             Step::BlockWrites => &["read_tenants", "update_tenants"],

@@ -124,7 +124,7 @@ impl Recorded {
             Work::Copy(all) => (0..)
                 .zip(all)
                 .try_for_each(|(member, it)| copy::with_noted_wishes(it, member, job))?,
-            Work::Drill(_) => {}
+            Work::Drill(_) | Work::Repair(_) => {}
             Work::Clear(_) => {
                 request.is_forced &= age(job.started_at()?) <= request.limits.resume_within
             }

@@ -367,6 +367,7 @@ pub(super) fn is_forbidden(error: &Error) -> bool {
 pub(super) fn describe(identity: &Identity) -> String {
     match identity.kind {
         JobKind::Clear => format!("`{}`", identity.source),
+        _ if identity.is_repair() => format!("`{}`", identity.target),
         _ if identity.is_drill() => format!("`{}` from `{}`", identity.target, identity.source),
         _ => format!("`{}` into `{}`", identity.source, identity.target),
     }
@@ -379,6 +380,7 @@ pub(super) fn kept(state: &State, tally: &Tally) -> String {
     }
     let done = counted_of(tally.accepted, state.total, "object");
     match state.spec.identity.kind {
+        _ if state.spec.identity.is_repair() => "what was mended so far".to_owned(),
         JobKind::Backup => format!("{done} in the unfinished archive"),
         JobKind::Restore | JobKind::Copy => {
             format!("{done} in the target collection")

@@ -162,12 +162,18 @@ impl Identity {
         self.setting(Identity::DRILL).is_some()
     }
 
+    /// The name of the setting of a restore that is a repair of indexes. It has no source, and adds nothing to its target.
+    pub(crate) const REPAIR: &str = "repair";
+
+    pub(crate) fn is_repair(&self) -> bool {
+        self.setting(Identity::REPAIR).is_some()
+    }
+
     /// What people call the job.
     pub(crate) fn noun(&self) -> String {
-        match self.is_drill() {
-            true => Identity::DRILL.to_owned(),
-            false => self.kind.to_string(),
-        }
+        let mut nouns = [Identity::DRILL, Identity::REPAIR].into_iter();
+        let own = nouns.find(|noun| self.setting(noun).is_some());
+        own.map_or_else(|| self.kind.to_string(), str::to_owned)
     }
 
     /// The value of one of the other settings.

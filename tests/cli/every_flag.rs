@@ -180,7 +180,10 @@ const RESTORE: &[Case] = &[
         "--from {keys} latest:Article --name New",
         &["--decrypt-with {keys}/private"],
     ),
-    ("--from {in} latest:Shop --name New", &["--tenant warm"]),
+    (
+        "--from {in} latest:Shop --name New",
+        &["--tenant warm", "--no-wait-for-index"],
+    ),
     ("--from {in} latest:Shop --name New", &["--skip-data"]),
     (
         "--from {in} latest:Book --name New",
@@ -252,6 +255,7 @@ const COPY: &[Case] = &[
     ("Article New --verify", &["--tenant-for-all one"]),
     ("Article New", &["--sync"]),
     ("Article New --sync", &["--max-deletes 5"]),
+    ("Article New", &["--no-wait-for-index"]),
     ("Article --to :", &["--catch-up", "--name Article=New"]),
     (
         "Article Author",

@@ -4,6 +4,7 @@
 mod archives;
 mod blocked;
 mod cautions;
+mod checks;
 mod commands;
 mod completion;
 mod conflicts;

@@ -73,7 +73,22 @@ const GROUPS: &[(&str, &str, Augment)] = &[
     ("col", "backup", PartitionFlags::augment_args),
     ("col", "restore", restore_partition),
     ("jobs", "watch", WatchFlags::augment_args),
+    ("col", "restore", IndexWaitFlag::augment_args),
+    ("col", "copy", copy_index_wait),
+    ("jobs", "resume", IndexWaitFlag::augment_args),
 ];
+
+#[derive(Args, Clone, Debug, Default)]
+struct IndexWaitFlag {
+    /// Do not wait until the server has indexed the objects; the result says what is queued and unchecked
+    #[arg(long)]
+    no_wait_for_index: bool,
+}
+
+fn copy_index_wait(command: Command) -> Command {
+    let alone = |flag: Arg| flag.conflicts_with("switch_alias");
+    IndexWaitFlag::augment_args(command).mut_arg("no_wait_for_index", alone)
+}
 
 #[derive(Args, Clone, Debug, Default)]
 struct VectorFlags {
@@ -337,6 +352,9 @@ pub(super) fn reads_variable(path: &[&str], flag: &str) -> bool {
     }
     fn is_anywhere(command: &Command, flag: &str) -> bool {
         has(command, flag) || command.get_subcommands().any(|it| is_anywhere(it, flag))
+    }
+    if path == ["col", "check"] && matches!(flag, "dry-run" | "retry-for") {
+        return true;
     }
     let program = Cli::command();
     let mut names = path.iter();

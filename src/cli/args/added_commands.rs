@@ -10,6 +10,7 @@ use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
 
 use super::added::ReplicaFlags;
 use super::backups::ScopeArgs;
+use super::check::CheckArgs;
 use super::collections::ColCommand;
 use super::job::{ResumeArgs, TuningArgs};
 use super::keys::{DecryptFlags, IndexKeyFlags, KeyCommand, RekeyArgs};
@@ -19,10 +20,11 @@ use super::{Command, machines, values};
 use crate::error::Result;
 
 const GROUP: &str = "backups";
+const COL: &str = "col";
 const KEY: &str = "key";
 const JOBS: &str = "jobs";
 
-// The commands below `backups`, `key` and `jobs`. A doc comment would replace the description of that command.
+// The commands below `backups`, `col`, `key` and `jobs`. A doc comment would replace the description of that command.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum AddedCommand {
     Drill(Box<DrillArgs>),
@@ -31,6 +33,13 @@ pub(crate) enum AddedCommand {
     Key(KeyCommand),
     #[command(skip)]
     Finish(Box<FinishArgs>),
+    #[command(skip)]
+    Check(CheckArgs),
+}
+
+#[derive(Subcommand)]
+enum AddedColCommand {
+    Check(CheckArgs),
 }
 
 #[derive(Subcommand)]
@@ -95,6 +104,7 @@ pub(super) fn augment(command: clap::Command) -> clap::Command {
         .subcommand(key)
         .mut_subcommands(|group| match group.get_name() {
             GROUP => AddedCommand::augment_subcommands(group),
+            COL => AddedColCommand::augment_subcommands(group),
             JOBS => AddedJobsCommand::augment_subcommands(group),
             _ => group,
         })
@@ -111,6 +121,12 @@ impl AddedCommand {
             let args = FinishArgs::from_arg_matches(finish)?;
             return Ok(Some(AddedCommand::Finish(args.into())));
         }
+        let col = matches.subcommand_matches(COL);
+        if let Some(check) = col.and_then(|col| col.subcommand_matches("check")) {
+            return Ok(Some(AddedCommand::Check(CheckArgs::from_arg_matches(
+                check,
+            )?)));
+        }
         let is_added = |it: &&ArgMatches| it.subcommand_name().is_some_and(Self::has_subcommand);
         let group = matches.subcommand_matches(GROUP).filter(is_added);
         group.map(Self::from_arg_matches).transpose()
@@ -122,6 +138,11 @@ impl AddedCommand {
                 args.exclude = values::expand_list(&args.exclude)?;
                 args.scope.expand()
             }
+            AddedCommand::Check(args) => {
+                args.names = values::expand_list(&args.names)?;
+                args.tenants = values::expand_tenants(&args.tenants)?;
+                Ok(())
+            }
             AddedCommand::Rekey(args) => args.scope.expand(),
             AddedCommand::Key(_) | AddedCommand::Finish(_) => Ok(()),
         }
@@ -129,16 +150,8 @@ impl AddedCommand {
 
     pub(super) fn stand_in(&self) -> Result<Command, clap::Error> {
         match self {
-            AddedCommand::Drill(args) => {
-                let restore = RestoreArgs::augment_args(clap::Command::new(""));
-                let plain = restore.try_get_matches_from(["", "ARCHIVE"])?;
-                let restore = RestoreArgs {
-                    dry_run: args.dry_run,
-                    tuning: args.tuning.clone(),
-                    ..RestoreArgs::from_arg_matches(&plain)?
-                };
-                Ok(Command::Col(ColCommand::Restore(restore.into())))
-            }
+            AddedCommand::Drill(args) => restore(args.dry_run, Some(&args.tuning)),
+            AddedCommand::Check(args) if args.repair => restore(args.dry_run, None),
             AddedCommand::Finish(args) => Ok(Command::Jobs(JobsCommand::Resume(Box::new(
                 JobsResumeArgs {
                     id: args.run_id.clone(),
@@ -146,9 +159,20 @@ impl AddedCommand {
                     tuning: args.tuning.clone(),
                 },
             )))),
-            AddedCommand::Rekey(_) | AddedCommand::Key(_) => Ok(Command::Health),
+            AddedCommand::Check(_) | AddedCommand::Rekey(_) | AddedCommand::Key(_) => {
+                Ok(Command::Health)
+            }
         }
     }
+}
+
+/// A restore as a stand-in.
+fn restore(dry_run: bool, tuning: Option<&TuningArgs>) -> Result<Command, clap::Error> {
+    let command = RestoreArgs::augment_args(clap::Command::new(""));
+    let mut args = RestoreArgs::from_arg_matches(&command.try_get_matches_from(["", "ARCHIVE"])?)?;
+    args.dry_run = dry_run;
+    args.tuning = tuning.cloned().unwrap_or(args.tuning);
+    Ok(Command::Col(ColCommand::Restore(args.into())))
 }
 
 /// Finish a partitioned job whose shares are all done

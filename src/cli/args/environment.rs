@@ -17,6 +17,7 @@ use crate::error::{Error, Kind};
 /// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
 const COMMAND_LINE_ONLY: &[&str] = &[
     "force",
+    "repair",
     "retire",
     "same-cluster",
     "restart",

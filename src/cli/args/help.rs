@@ -31,7 +31,7 @@ const GROUPS: [(&str, &str); 18] = [
     ),
     (
         "Target",
-        "to name name-suffix tenant-for-all merge on-conflict retry-rejects",
+        "to name name-suffix tenant-for-all merge on-conflict retry-rejects no-wait-for-index",
     ),
     (
         "Deletion",

@@ -7,6 +7,7 @@ pub(crate) mod added;
 pub(crate) mod added_commands;
 pub mod backup;
 pub mod backups;
+pub(crate) mod check;
 pub mod collections;
 pub mod ends;
 pub mod env_file;

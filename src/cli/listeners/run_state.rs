@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::event::{Event, Load};
-use crate::job::{JobId, JobKind, Summary, Tally};
+use crate::job::{Identity, JobId, JobKind, Summary, Tally};
 
 /// The maximum number of rejected objects that are printed; `rejects.jsonl` has all.
 pub const SHOWN_REJECTS: u64 = 10;
@@ -88,8 +88,8 @@ pub struct RunState {
     pub summary: Option<Summary>,
     /// True if the last plan of a clear deletes the collection itself.
     deletes_collection: bool,
-    /// True after the plan of a drill.
-    is_drill: bool,
+    /// Set by the plan of a drill or a repair.
+    own_noun: Option<&'static str>,
     /// The rejected objects that were printed, in the words of the summary.
     shown_rejects: Vec<String>,
     began: Duration,
@@ -117,14 +117,18 @@ impl RunState {
                     tally: *kept,
                     is_resumed: *is_resumed,
                     deletes_collection: self.deletes_collection,
-                    is_drill: self.is_drill,
+                    own_noun: self.own_noun,
                     began: now,
                     ..RunState::default()
                 };
                 self.speed.record(now, self.done());
             }
             Event::Planned(plan) => {
-                self.is_drill |= plan.members.contains_key("scratch_collections");
+                if plan.members.contains_key("scratch_collections") {
+                    self.own_noun = Some(Identity::DRILL);
+                } else if plan.members.contains_key("is_repair") {
+                    self.own_noun = Some(Identity::REPAIR);
+                }
                 if let Some(deletes) = plan.members.get("deletes_collection") {
                     self.deletes_collection = *deletes == true;
                 }
@@ -211,12 +215,12 @@ impl RunState {
         }
     }
 
-    /// What people call the job. To delete a collection is a job of the kind `clear`, and a drill is a restore.
+    /// What people call the job. To delete a collection is a job of the kind `clear`, and drills and repairs are restores.
     pub(super) fn noun(&self, kind: JobKind) -> String {
         if kind == JobKind::Clear && self.deletes_collection {
             "deletion".to_owned()
-        } else if self.is_drill {
-            "drill".to_owned()
+        } else if let Some(noun) = self.own_noun {
+            noun.to_owned()
         } else {
             kind.to_string()
         }

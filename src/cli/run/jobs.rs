@@ -250,6 +250,12 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
         return Err(Error::new(Kind::Usage, message)
             .with_hint("run `elysiactl col copy` again with --restart"));
     }
+    if run.line.given("no_wait_for_index").is_some()
+        && matches!(&request.work, Work::Copy(all) if all.iter().any(|it| it.switch_alias.is_some()))
+    {
+        let message = "the job switches an alias, so it must wait for the index";
+        return Err(Error::new(Kind::Usage, message).with_hint("leave --no-wait-for-index out"));
+    }
     let replacements = run.replacements(&added.use_archive, None).await?;
     if !replacements.is_empty() {
         commands::use_other_archives(&session, &recorded.main.id, request, &replacements)?;
@@ -335,6 +341,10 @@ async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
 
 async fn cancel_job(run: &Run, session: &Session, args: &JobsCancelArgs, id: &JobId) -> Result<()> {
     let job: State = commands::state_of_job(&session.state, id)?;
+    if args.remove_target && job.spec.identity.is_repair() {
+        let message = format!("job {id} is a repair and has created no collection");
+        return Err(Error::new(Kind::Usage, message).with_hint("leave --remove-target out"));
+    }
     let purpose = match job.spec.identity.kind {
         _ if args.remove_target => Purpose::Destroy,
         JobKind::Backup => Purpose::Read,

@@ -10,6 +10,7 @@ use super::{Done, Run};
 use crate::api::Outcomes;
 use crate::archive::encryption::{PrivateKey, Recipients, keyring};
 use crate::cli::args::Command;
+use crate::cli::args::added_commands::AddedCommand;
 use crate::cli::args::backups::destination;
 use crate::cli::args::collections::ColCommand;
 use crate::cli::args::keys::RekeyArgs;
@@ -65,6 +66,7 @@ impl Run {
     /// Fills the keyring, if the command may open archives.
     pub(super) fn load_keys(&self) -> Result<()> {
         match &self.invocation.cli.command {
+            _ if matches!(self.line.added_command, Some(AddedCommand::Check(_))) => Ok(()),
             Command::Col(ColCommand::Ls(_) | ColCommand::Show(_)) => Ok(()),
             Command::Col(ColCommand::Rm(_) | ColCommand::Copy(_)) => Ok(()),
             Command::Col(_) | Command::Jobs(JobsCommand::Resume(_)) => {

@@ -7,6 +7,7 @@ mod access;
 mod archives;
 mod backup;
 mod backups;
+mod check;
 mod checkpoint;
 mod clear;
 mod collections;
@@ -264,6 +265,7 @@ impl Run {
         self.fetch_jobs()?;
         if let Some(command) = &self.line.added_command {
             return match command {
+                AddedCommand::Check(args) => check::run(self, args).await,
                 AddedCommand::Drill(args) => drill::run(self, args).await,
                 AddedCommand::Rekey(args) => keys::rekey(self, args).await,
                 AddedCommand::Finish(args) => jobs::finish(self, args).await,

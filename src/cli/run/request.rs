@@ -93,6 +93,7 @@ impl Run {
             limits.retry_for = tuning.patience();
         }
         limits.allow_degraded |= tuning.allow_degraded;
+        limits.skips_index_wait |= is_given("no_wait_for_index");
         limits.replicas = self.replicas(limits.replicas)?;
         limits.target_node_urls = self.target_node_urls()?.unwrap_or(limits.target_node_urls);
         Ok(limits)

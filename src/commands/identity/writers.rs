@@ -22,6 +22,7 @@ pub(in crate::commands) async fn unfinished_writers(
         if !state.is_done
             && own != Some(&state.job)
             && matches!(job.kind, JobKind::Restore | JobKind::Copy)
+            && !job.is_repair()
             && job.targets().any(|target| target == name.as_str())
             && writes_to(session, &state, client, name).await?
         {

@@ -5,6 +5,7 @@ use std::slice;
 use std::sync::Arc;
 
 use crate::commands::backup::{Follow, back_up};
+use crate::commands::check::repair;
 use crate::commands::clear::{self as clearing, ClearPlan};
 use crate::commands::copy::{self as copying, CopyOperation};
 use crate::commands::driver::{Driver, Earlier, Fate, Operation};
@@ -352,6 +353,7 @@ fn resume<'a>(session: &'a Session, job: &'a State, servers: &'a Servers) -> Run
             }
             Work::Restore(all) => restoring::restore(&driver, server, all).await,
             Work::Copy(all) => copying::copy(&driver, servers.source()?, server, all).await,
+            Work::Repair(all) => repair(&driver, server, all.first().ok_or_else(empty)?).await,
             Work::Drill(all) => {
                 restoring::drill::drill(&driver, server, all.first().ok_or_else(empty)?).await
             }

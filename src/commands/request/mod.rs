@@ -6,6 +6,7 @@
 
 mod access;
 mod backup;
+mod check;
 mod clear;
 mod copy;
 mod drill;
@@ -28,6 +29,7 @@ use crate::model::{CollectionName, IdSet, Selector};
 pub(crate) use access::AccessOptions;
 pub(crate) use backup::EncryptTo;
 pub use backup::{BackupOptions, BlockedUntil, Differential, Labels};
+pub(crate) use check::CheckOptions;
 pub use clear::{ClearInactive, ClearMethod, ClearOptions};
 pub(crate) use copy::MaxDeletes;
 pub use copy::{BlockWrites, CopyOptions};
@@ -55,6 +57,8 @@ pub(crate) enum Work {
     Clear(Vec<ClearOptions>),
     /// One job for each group of collections.
     Drill(Vec<DrillOptions>),
+    /// One job for each collection.
+    Repair(Vec<CheckOptions>),
 }
 
 /// A backup, a restore, a copy or a clear of one or more collections, with its limits.
@@ -133,7 +137,7 @@ impl Work {
     pub fn kind(&self) -> JobKind {
         match self {
             Work::Backup(_) => JobKind::Backup,
-            Work::Restore(_) | Work::Drill(_) => JobKind::Restore,
+            Work::Restore(_) | Work::Drill(_) | Work::Repair(_) => JobKind::Restore,
             Work::Copy(_) => JobKind::Copy,
             Work::Clear(_) => JobKind::Clear,
         }
@@ -145,6 +149,7 @@ impl Work {
             Work::Backup(all) => all.iter().map(|it| &it.collection).collect(),
             Work::Clear(all) => all.iter().map(|it| &it.collection).collect(),
             Work::Drill(all) => all.iter().map(|it| &it.collection).collect(),
+            Work::Repair(all) => all.iter().map(|it| &it.collection).collect(),
             Work::Restore(_) | Work::Copy(_) => Vec::new(),
         }
     }
@@ -195,8 +200,8 @@ impl Work {
                 let blocks = all.iter().any(|it| it.block_writes.is_some());
                 needs.source = Some(either(blocks, Access::Destroy, Access::Read));
             }
-            Work::Clear(all) => {
-                needs.destroyed = all.iter().map(|it| it.collection.to_string()).collect();
+            Work::Clear(_) | Work::Repair(_) => {
+                needs.destroyed = self.members().iter().map(ToString::to_string).collect();
             }
             Work::Drill(_) => needs.main = Access::Write,
         }
@@ -239,7 +244,7 @@ impl Work {
             Work::Restore(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
             Work::Copy(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
             Work::Clear(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
-            Work::Drill(_) => Vec::new(),
+            Work::Drill(_) | Work::Repair(_) => Vec::new(),
         }
     }
 
@@ -247,7 +252,7 @@ impl Work {
         match self {
             Work::Backup(all) => all.iter_mut().map(|it| &mut it.destination).collect(),
             Work::Restore(all) => all.iter_mut().map(|it| &mut it.archive).collect(),
-            Work::Copy(_) => Vec::new(),
+            Work::Copy(_) | Work::Repair(_) => Vec::new(),
             Work::Clear(all) => all.iter_mut().flat_map(|it| &mut it.backup_to).collect(),
             Work::Drill(all) => all
                 .iter_mut()

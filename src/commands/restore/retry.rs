@@ -123,8 +123,9 @@ fn restrict(
 /// The rejects of a finished restore.
 fn rejects_of(folder: &JobFolder, state: &State) -> Result<String> {
     let (id, kind) = (&state.job, state.spec.identity.kind);
-    if kind != JobKind::Restore {
-        let what = format!("job {id} is a {kind}; --retry-rejects needs the job of a restore");
+    if kind != JobKind::Restore || state.spec.identity.is_repair() {
+        let noun = state.spec.identity.noun();
+        let what = format!("job {id} is a {noun}; --retry-rejects needs the job of a restore");
         return Err(Error::new(Kind::Usage, what).with_hint(match kind {
             JobKind::Copy => "run `elysiactl col copy` again with --merge",
             _ => "run `elysiactl jobs ls` for a list of jobs",

@@ -17,6 +17,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use super::access::{self, Transfer};
 use super::backup::{self, Follow};
 use super::backups::{Baseline, warn_of_shrinkage};
+use super::check::repair;
 use super::driver::Driver;
 use super::question::Confirm;
 use super::request::{BackupOptions, Request, Work};
@@ -145,7 +146,7 @@ impl Caller {
                 }
                 return ran;
             }
-            Work::Backup(_) | Work::Clear(_) => {
+            Work::Backup(_) | Work::Clear(_) | Work::Repair(_) => {
                 return self.run_members(driver, server, named, outcomes).await;
             }
         };
@@ -314,6 +315,7 @@ async fn run_member(driver: &Driver<'_>, server: &Server, number: usize) -> Resu
         }
         Work::Clear(all) => clear::clear(driver, server, &all[number], None).await,
         Work::Drill(all) => restore::drill::drill(driver, server, &all[number]).await,
+        Work::Repair(all) => repair(driver, server, &all[number]).await,
         Work::Restore(_) | Work::Copy(_) => {
             Err(Error::new(Kind::Failed, "the work is a single job"))
         }

@@ -174,6 +174,8 @@ impl<'a> Run<'a> {
                 Work::Backup(all) => is_backed_up(session, &all[number], job)?,
                 Work::Clear(all) => is_cleared(driver, &all[number], job)?,
                 Work::Drill(_) => job.exit_code == Some(0),
+                // A typed command may be about holes that are newer than the job.
+                Work::Repair(_) => driver.is_by_id && job.exit_code == Some(0),
                 Work::Restore(_) | Work::Copy(_) => false,
             };
             let Some(exit_code) = job.exit_code.filter(|_| still_holds) else {

@@ -47,8 +47,8 @@ struct Collections {
     selected: usize,
     /// All collections of the server, if the run has listed them.
     existing: Option<Vec<CollectionName>>,
-    /// True if their jobs are drills, which have a result for each collection of their group.
-    are_drilled: bool,
+    /// The label `kind` of drills and repairs, whose ends count as no success of a restore.
+    own_kind: Option<&'static str>,
     /// The labels of the standbys that the run syncs.
     standbys: Vec<Labels>,
     /// The start of that sync, in Unix seconds.
@@ -115,7 +115,11 @@ impl Metrics {
     /// Records the collections before their jobs start, because one that is refused has no job.
     pub(crate) fn expect(&self, work: &Work) -> Result<()> {
         self.collections.lock().selected = work.members().len();
-        self.collections.lock().are_drilled = matches!(work, Work::Drill(_));
+        self.collections.lock().own_kind = match work {
+            Work::Drill(_) => Some(DRILL),
+            Work::Repair(_) => Some("repair"),
+            _ => None,
+        };
         let (kind, time) = (work.kind().to_string(), self.clock.time().as_second());
         if let Work::Copy(all) = work {
             let standbys = all.iter().filter(|copy| copy.sync.is_some());
@@ -200,11 +204,11 @@ impl Reporter for Metrics {
                     let _ = self.record(current);
                 }
                 current.jobs += 1;
-                let is_drill = self.collections.lock().are_drilled;
-                current.is_partial = is_drill;
+                let own_kind = self.collections.lock().own_kind;
+                current.is_partial = own_kind.is_some();
                 current.written.clear();
                 let kind = kind.to_string();
-                let kind = if is_drill { DRILL } else { &kind };
+                let kind = own_kind.unwrap_or(&kind);
                 current.labels = numbers::of_job(job, kind, subject);
                 self.numbers.count(&current.labels, kept);
             }

@@ -47,7 +47,7 @@ enum Kind {
 /// The kind of an argument, by the path of its command, its id and the name of its value.
 fn kind(path: &str, id: &str) -> Option<Kind> {
     match (path, id) {
-        ("col ls" | "col show" | "col rm" | "col clear" | "col backup", "names")
+        ("col ls" | "col show" | "col rm" | "col clear" | "col backup" | "col check", "names")
         | ("col backup", "exclude") => Some(Kind::Collections),
         ("col copy", "ends") | ("col diff", "one" | "two") => Some(Kind::Ends),
         ("jobs resume" | "jobs cancel", "id") => Some(Kind::UnfinishedJobs),

@@ -7,6 +7,7 @@
 mod activation;
 mod apply;
 pub(super) mod record;
+pub(super) mod repaired;
 mod scan;
 mod searchable;
 mod standby;

@@ -18,7 +18,7 @@ use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::Event;
 use crate::job::Identity;
 use crate::journal::{Claim, StandbyFolder};
-use crate::model::{Definition, Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::weaviate::Client;
 
 const VERSION: u32 = 1;
@@ -96,6 +96,11 @@ impl About {
         Ok(Some(about))
     }
 
+    /// False if the syncs leave vectors out.
+    pub fn has_vectors(&self) -> bool {
+        self.settings.with_vectors
+    }
+
     /// False if the versions of this tenant no longer count.
     pub fn has(&self, tenant: &Tenant) -> bool {
         *tenant == Tenant::NONE || self.tenants.contains(tenant)
@@ -117,10 +122,10 @@ fn refused(message: String, hint: &str) -> Error {
         .with_hint(hint)
 }
 
-/// The records of the standbys with the name of this target, at any server.
-fn all_named(session: &Session, request: &CopyOptions) -> Result<Vec<(StandbyFolder, About)>> {
+/// The records of the standbys with this name, at any server.
+fn all_named(session: &Session, name: &CollectionName) -> Result<Vec<(StandbyFolder, About)>> {
     let mut all = Vec::new();
-    for folder in session.state.standbys(&request.name)? {
+    for folder in session.state.standbys(name)? {
         all.extend(About::read(&folder)?.map(|about| (folder, about)));
     }
     Ok(all)
@@ -142,7 +147,7 @@ fn find(
     [source, standby]: [&Client; 2],
 ) -> Result<(StandbyFolder, About)> {
     let (name, address) = (&request.name, standby.address());
-    let mut all = all_named(session, request)?;
+    let mut all = all_named(session, name)?;
     let position = all
         .iter()
         .position(|(_, about)| about.standby_address == address);
@@ -211,7 +216,7 @@ impl Record {
     /// An empty record in the place of that of an earlier standby. It counts once it is saved.
     pub fn create(member: &Member<'_>, about: About) -> Result<Self> {
         let (session, request) = (member.session, &member.request);
-        for (folder, earlier) in all_named(session, request)? {
+        for (folder, earlier) in all_named(session, &request.name)? {
             if earlier.standby_address == about.standby_address {
                 let _claim = folder.claim(&session.state)?;
                 folder.remove()?;
@@ -231,6 +236,19 @@ impl Record {
         // Another run may have changed it before the claim.
         let (folder, about) = find(session, request, ends)?;
         Record::of(folder, claim, about)
+    }
+
+    /// Opens the record of the standby with this name and address, whatever its source.
+    pub fn at(session: &Session, name: &CollectionName, address: &str) -> Result<Option<Self>> {
+        let mut all = all_named(session, name)?.into_iter();
+        let Some((folder, _)) = all.find(|(_, about)| about.standby_address == address) else {
+            return Ok(None);
+        };
+        let claim = folder.claim(&session.state)?;
+        let about = About::read(&folder)?;
+        about
+            .map(|about| Record::of(folder, claim, about))
+            .transpose()
     }
 
     fn of(folder: StandbyFolder, claim: Claim, about: About) -> Result<Self> {

@@ -11,7 +11,7 @@ use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry;
 use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::sync::record::{Record, START_OVER};
-use crate::commands::copy::sync::tenants::{self, TenantPair};
+use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
 use crate::commands::lookup;
 use crate::commands::session::Session;
 use crate::commands::target::{Additions, ContentHasher};
@@ -258,10 +258,11 @@ impl<'a> Standby<'a> {
         self.contents(&comparison.target, &page)
     }
 
-    /// Like [`Standby::read`], and refuses an object that is not as a sync has left it.
+    /// Like [`Standby::read`], and refuses an object that is neither as a sync has left it nor equal to its source.
     pub async fn read_own(&self, comparison: &Comparison, keys: &[Key]) -> Result<Contents> {
         let found = self.read(comparison, keys).await?;
         let (expires, mut late) = (self.now.target.has_ttl()?, Vec::new());
+        let mut rewritten = Vec::new();
         for (key, expected) in keys.iter().zip(self.record.expected(keys)?) {
             let content = found.get(key);
             let version = content.map(|it| Version::Updated(it.times.updated));
@@ -277,7 +278,11 @@ impl<'a> Standby<'a> {
                 }
                 None => expected.intent == Some(Version::Uncertain) || expires,
             };
-            if !is_own {
+            let is_followed =
+                self.tenants.get(&key.tenant).map(|it| it.treatment) == Some(Treatment::Follow);
+            if !is_own && is_followed && version.is_some() && expected.version.is_some() {
+                rewritten.push(key.clone());
+            } else if !is_own {
                 let what = match (version, expected.version) {
                     (None, _) => "deleted",
                     (_, None) => "added",
@@ -286,6 +291,17 @@ impl<'a> Standby<'a> {
                 return Err(self.promoted(&format!("object {key} was {what}")));
             }
             late.push((key.clone(), version.unwrap_or(Version::Deleted)));
+        }
+        // A repair of the indexes from another machine changes only update times.
+        if !rewritten.is_empty() {
+            let page = comparison.read_source(&rewritten).await?;
+            let ours = self.contents(&comparison.source, &page)?;
+            for key in &rewritten {
+                let both = ours.get(key).zip(found.get(key));
+                if !both.is_some_and(|(ours, theirs)| ours.equals(theirs)) {
+                    return Err(self.promoted(&format!("object {key} was changed")));
+                }
+            }
         }
         if self.folder.is_some() && !late.is_empty() {
             self.record.confirm(late)?;

@@ -1,0 +1,158 @@
+//! `col check`.
+
+use serde_json::json;
+
+use crate::api::{Limits, Outcomes, Request};
+use crate::cli::args::check::CheckArgs;
+use crate::cli::args::job::ResumeArgs;
+use crate::cli::config::Purpose;
+use crate::cli::render::clean;
+use crate::cli::run::backup::inactive;
+use crate::cli::run::request::Connections;
+use crate::cli::run::several::{Choice, choose};
+use crate::cli::run::{Done, Run, unfinished};
+use crate::commands::request::{CheckOptions, Work};
+use crate::commands::{self, CheckReport, Outcome, SAME_COMMAND, Server, Session};
+use crate::count::{counted, grouped};
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Reporter};
+use crate::job::Verdict;
+use crate::model::{Key, Selector};
+use crate::weaviate::{Index, Replicas};
+
+pub(super) async fn run(run: &Run, args: &CheckArgs) -> Result<Done> {
+    let limits = Limits {
+        retry_for: (!args.retry_for.is_zero()).then_some(args.retry_for),
+        replicas: run.replicas(Replicas::default())?,
+        ..Limits::default()
+    };
+    if args.repair {
+        repair(run, args, limits).await
+    } else {
+        check(run, args, limits).await
+    }
+}
+
+async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
+    let ends = Connections::to(run.connect(Purpose::Destroy)?);
+    let mut session = limits.applied_to(&run.changing_session()?);
+    session.unfinished = unfinished(&ResumeArgs {
+        resume: args.resume,
+        restart: args.restart,
+        moved: args.moved,
+    });
+    session.is_moved = args.moved;
+    run.look_first(&mut session, args.force || args.resume);
+    let work = Work::Repair(options(&session, &ends, args).await?);
+    let mut request = Request::new(work, limits);
+    request.is_forced = args.force;
+    request.selector = Some(Selector {
+        names: args.names.clone(),
+        ..Selector::default()
+    });
+    run.carry_out(&session, &ends, request).await
+}
+
+async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
+    let ends = Connections::to(run.connect(Purpose::Read)?);
+    let session = limits.applied_to(&run.looking_session()?);
+    let server = Server {
+        replicas: limits.replicas,
+        ..ends.servers().main
+    };
+    let (mut outcomes, mut unfindable, mut verdict) = (Outcomes::default(), 0, Verdict::Complete);
+    for options in options(&session, &ends, args).await? {
+        let name = options.collection.as_str();
+        let (screen, is_json) = (&run.screen, run.invocation.cli.output.json);
+        let on_miss = |key: &Key, index: &Index| {
+            if is_json {
+                screen.data_of("unfindable", String::new, miss_line(name, key, index))?;
+            }
+            Ok(())
+        };
+        match commands::check_indexes(&session, &server, &options, &on_miss).await {
+            Ok(report) => {
+                show(run, name, &report)?;
+                unfindable += report.unfindable;
+                verdict = verdict.max(report.verdict());
+            }
+            Err(error) => outcomes.add(&*run.screen, name, Err(error)),
+        }
+        if outcomes.is_interrupted() {
+            return Ok(outcomes.into());
+        }
+    }
+    let outcome = if unfindable > 0 {
+        let message = format!("searches miss {}", counted(unfindable, "stored object"));
+        let hint = format!("to repair the indexes, run `{SAME_COMMAND} --repair --resume`");
+        Err(run.with_same_command(Error::new(Kind::Difference, message).with_hint(hint)))
+    } else {
+        Ok(Outcome {
+            exit_code: verdict.exit_code(),
+            ..Outcome::default()
+        })
+    };
+    outcomes.add(&*run.screen, "check", outcome);
+    Ok(outcomes.into())
+}
+
+async fn options(
+    session: &Session,
+    ends: &Connections,
+    args: &CheckArgs,
+) -> Result<Vec<CheckOptions>> {
+    let choice = Choice {
+        names: &args.names,
+        all: false,
+        exclude: &[],
+        with_references: false,
+    };
+    let chosen = choose(session, &ends.main.connection, choice).await?;
+    let options = |collection| CheckOptions {
+        collection,
+        tenants: args.tenants.clone(),
+        inactive: inactive(args.activate_tenants, args.skip_inactive),
+    };
+    Ok(chosen.names.into_iter().map(options).collect())
+}
+
+fn miss_line(collection: &str, key: &Key, index: &Index) -> serde_json::Value {
+    let (index, name) = match index {
+        Index::Vector(name) => ("vector", Some(name).filter(|it| !it.is_empty())),
+        Index::Geo(name) => ("geo", Some(name)),
+        Index::Ids => ("filter", None),
+    };
+    json!({"collection": collection, "tenant": key.tenant.name(), "id": key.id.to_string(), "index": index, "name": name})
+}
+
+fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
+    let notes = report.notes();
+    let members = json!({
+        "collection": name,
+        "objects": report.objects,
+        "objects_unfindable": report.unfindable,
+        "is_complete": report.is_complete(),
+        "tenants_not_checked": Vec::from_iter(report.inactive.iter().chain(&report.closed)),
+        "notes": notes,
+    });
+    let text = || {
+        let result = match report.verdict() {
+            Verdict::Complete => "none is missed by searches".to_owned(),
+            Verdict::Incomplete => "the check is incomplete".to_owned(),
+            Verdict::Different => format!("{} missed by searches", grouped(report.unfindable)),
+        };
+        let mut text = format!("`{name}`: {}, {result}", counted(report.objects, "object"));
+        text.extend(report.holes().map(|line| format!("\n  {}", clean(&line))));
+        text
+    };
+    run.screen.data_of("index_check", text, members)?;
+    for note in &notes {
+        let note = &format!("`{name}`: {note}");
+        run.screen.event(&if report.is_complete() {
+            Event::Note(note)
+        } else {
+            Event::Warning(note)
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,61 @@
+//! The writes of a repair. The record of a standby learns of each beforehand, and the indexes are flushed afterwards.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::commands::copy::RepairedStandby;
+use crate::commands::indexes::{IndexCheck, Miss, keys_of};
+use crate::error::Result;
+use crate::journal::JobFolder;
+use crate::model::{Key, Tenant};
+use crate::weaviate::Mender;
+
+/// What one run of a repair mends with.
+pub(super) struct Mending<'a> {
+    pub folder: Arc<JobFolder>,
+    pub mender: Arc<Mender>,
+    pub standby: Option<RepairedStandby<'a>>,
+    /// True if an earlier run may have ended between mending and flushing.
+    pub follows_another: bool,
+}
+
+impl Mending<'_> {
+    /// Finishes what earlier runs have begun in these tenants.
+    pub async fn resolve(&self, check: &IndexCheck<'_>, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        if self.resolve_doubts(check, tenants).await? || self.follows_another {
+            check.flush(tenants).await?;
+        }
+        Ok(())
+    }
+
+    /// Mends confirmed misses, and returns what searches miss of these objects once that is durable.
+    pub async fn mend(&self, check: &IndexCheck<'_>, misses: Vec<Miss>) -> Result<Vec<Miss>> {
+        let keys = keys_of(&misses);
+        let tenants: BTreeSet<Tenant> = keys.iter().map(|key| key.tenant.clone()).collect();
+        self.announce(&keys).await?;
+        check.mend(&self.mender, misses).await?;
+        self.resolve_doubts(check, &tenants).await?;
+        check.flush(&tenants).await?;
+        check.look_again(&keys).await
+    }
+
+    /// True if there were any.
+    async fn resolve_doubts(
+        &self,
+        check: &IndexCheck<'_>,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<bool> {
+        let mut keys = self.mender.doubted();
+        keys.retain(|key| tenants.contains(&key.tenant));
+        self.announce(&keys).await?;
+        check.resolve(&self.mender, &keys).await?;
+        Ok(!keys.is_empty())
+    }
+
+    async fn announce(&self, keys: &[Key]) -> Result<()> {
+        match &self.standby {
+            Some(standby) => Box::pin(standby.intend(keys)).await,
+            None => Ok(()),
+        }
+    }
+}

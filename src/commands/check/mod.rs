@@ -1,0 +1,30 @@
+//! `col check`: finds the stored objects of a live collection that no search finds.
+//!
+//! The check only reads, and is no job. A repair is a job that makes the same scan and mends what it finds.
+
+mod mending;
+mod repair;
+mod report;
+mod scan;
+
+use crate::commands::request::CheckOptions;
+use crate::commands::server::Server;
+use crate::commands::session::{Running, Session};
+use crate::weaviate::Role;
+pub(super) use repair::{cancel, repair};
+pub(crate) use report::CheckReport;
+use scan::{OnMiss, Scan, ScanPlan};
+
+/// Checks one collection, and calls `on_miss` for each object and each index that lacks it.
+pub(crate) fn check_indexes<'a>(
+    session: &'a Session,
+    server: &'a Server,
+    options: &'a CheckOptions,
+    on_miss: OnMiss<'a>,
+) -> Running<'a, CheckReport> {
+    Box::pin(async move {
+        let plan = ScanPlan::of(session, server.client(Role::Source)?, options).await?;
+        let scan = Scan::new(session, &plan, None, on_miss)?;
+        session.stop.cuts_short(Box::pin(scan.run())).await
+    })
+}

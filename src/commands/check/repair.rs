@@ -1,0 +1,301 @@
+//! `col check --repair`: a job of the kind `restore` with one stage and no batches.
+//!
+//! The indexes themselves hold its progress. So each run scans from the start, finds only what is still missing, and
+//! needs no proof that the collection is that of the run before.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::check::mending::Mending;
+use crate::commands::check::report::CheckReport;
+use crate::commands::check::scan::{Scan, ScanPlan};
+use crate::commands::copy::RepairedStandby;
+use crate::commands::driver::{Driver, Earlier, Fate, NewJob, Operation};
+use crate::commands::facts::learned_by;
+use crate::commands::identity::check_address;
+use crate::commands::indexes::{has_nudges, mender_of, put_back};
+use crate::commands::obligations;
+use crate::commands::permissions::{self, Step};
+use crate::commands::question::{Question, Risk};
+use crate::commands::request::{CheckOptions, Work};
+use crate::commands::server::Server;
+use crate::commands::session::{self, Claimed, Outcome, Running, Session};
+use crate::count::counted;
+use crate::engine::{self, Ends, Verb};
+use crate::error::Result;
+use crate::event::Plan;
+use crate::job::{Identity, Job, JobKind, Pass, Summary, Tally};
+use crate::journal::{JobFolder, Obligation, State};
+use crate::model::CollectionName;
+use crate::pipe::Group;
+use crate::weaviate::{Client, CollectionSink, CollectionSource, Role};
+
+/// The maximum number of tenants and indexes that the summary lists.
+const LISTED: usize = 10;
+
+/// Repairs one collection.
+pub(in crate::commands) fn repair<'a>(
+    driver: &'a Driver<'a>,
+    server: &'a Server,
+    options: &'a CheckOptions,
+) -> Running<'a, Outcome> {
+    Box::pin(async move {
+        let mut identity = Identity::of(JobKind::Restore, "", options.collection.as_str());
+        identity.tenants.clone_from(&options.tenants);
+        identity
+            .settings
+            .push((Identity::REPAIR.to_owned(), "yes".to_owned()));
+        let mut operation = RepairOperation {
+            session: driver.session,
+            client: server.client(Role::Target)?,
+            options,
+            identity,
+            standby: None,
+            follows_another: false,
+        };
+        driver.drive(&mut operation).await
+    })
+}
+
+/// Undoes the temporary changes of an unfinished repair, and deletes the job.
+pub(in crate::commands) async fn cancel(
+    session: &Session,
+    server: &Server,
+    folder: JobFolder,
+) -> Result<()> {
+    let (client, state) = (server.client(Role::Target)?, folder.state()?);
+    check_address(session, &state, &client)?;
+    undo(session, &client, &folder).await?;
+    session::cancel::remove(session, folder, &state)
+}
+
+/// Puts true values back, and deactivates the tenants that the job has activated.
+fn undo<'a>(
+    session: &'a Session,
+    client: &'a Arc<Client>,
+    folder: &'a JobFolder,
+) -> Running<'a, ()> {
+    Box::pin(async move {
+        let name = CollectionName::parse(folder.state()?.collection())?;
+        let values = put_back(session, client, folder).await;
+        values.and(obligations::settle(session, folder, client, &name).await)
+    })
+}
+
+struct RepairOperation<'a> {
+    session: &'a Session,
+    client: Arc<Client>,
+    options: &'a CheckOptions,
+    identity: Identity,
+    standby: Option<RepairedStandby<'a>>,
+    follows_another: bool,
+}
+
+impl RepairOperation<'_> {
+    async fn show_and_check(&self, plan: &ScanPlan) -> Result<()> {
+        self.session.show_plan(&describe(plan));
+        let activates = (!plan.to_activate.is_empty()).then_some(Step::ActivateTenants);
+        let steps = [Some(Step::UpdateObjects), activates];
+        permissions::check(self.session, &self.client, plan.name.as_str(), &steps).await
+    }
+}
+
+fn describe(scan: &ScanPlan) -> Plan {
+    let mut plan = Plan::new(format!("repair the indexes of `{}`", scan.name));
+    plan.server(scan.client.address(), &scan.version)
+        .member("collection", scan.name.as_str())
+        .member("is_repair", true);
+    for (what, count) in [
+        (
+            "active tenants",
+            scan.active.iter().filter_map(|it| it.name()).count(),
+        ),
+        ("tenants to activate", scan.to_activate.len()),
+        ("inactive tenants left out", scan.left_out.len()),
+    ] {
+        if count > 0 {
+            plan.words(what, count);
+        }
+    }
+    plan.words("changes", "the vector of each object that no search finds is written again; its update time changes")
+        .words("risk", "a vector that an application writes to such an object at the same moment may be overwritten");
+    plan
+}
+
+impl Operation for RepairOperation<'_> {
+    type Plan = ScanPlan;
+
+    fn key(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn check_addresses(&self, job: &State) -> Result<()> {
+        check_address(self.session, job, &self.client)
+    }
+
+    async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+        undo(self.session, &self.client, &earlier.folder).await
+    }
+
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ScanPlan> {
+        self.follows_another = earlier.is_some();
+        ScanPlan::of(self.session, self.client.clone(), self.options).await
+    }
+
+    async fn dry_run(&self, plan: &ScanPlan, _: Option<&Earlier>) -> Result<()> {
+        self.show_and_check(plan).await
+    }
+
+    async fn questions(&self, plan: &ScanPlan, earlier: Option<&Earlier>) -> Result<Vec<Question>> {
+        if earlier.is_some_and(Earlier::continues) {
+            return Ok(Vec::new());
+        }
+        Ok(vec![Risk::DataLoss(plan.name.clone()).of(describe(plan))])
+    }
+
+    async fn check(&mut self, plan: &ScanPlan, _: Option<&Earlier>) -> Result<()> {
+        self.show_and_check(plan).await?;
+        self.standby = RepairedStandby::open(self.session, &self.client, &plan.definition)?;
+        Ok(())
+    }
+
+    async fn recognise(&self, _: &ScanPlan, earlier: &Earlier) -> Result<Fate> {
+        if self.session.is_moved {
+            earlier.folder.update_state(|state| {
+                state.address = Some(self.client.address().to_owned());
+                state.reached.clone_from(&self.session.reached);
+            })?;
+        }
+        Ok(Fate::Continues)
+    }
+
+    async fn make_room(&self, _: &mut ScanPlan, _: Option<&Earlier>) -> Result<Vec<Obligation>> {
+        Ok(Vec::new())
+    }
+
+    fn work(&self) -> Work {
+        Work::Repair(vec![self.options.clone()])
+    }
+
+    async fn begin(&self, _: &mut ScanPlan, new: NewJob<'_>) -> Result<Claimed> {
+        let address = Some(self.client.address().to_owned());
+        new.create(
+            self.identity.clone(),
+            |_| Ok(()),
+            |state| state.address = address,
+        )
+    }
+
+    async fn run(&mut self, plan: ScanPlan, claimed: Claimed) -> Result<Outcome> {
+        let (session, folder) = (self.session, claimed.folder.clone());
+        let mending = Mending {
+            mender: mender_of(&self.client, &folder, &plan.definition)?,
+            folder: folder.clone(),
+            standby: self.standby.take(),
+            follows_another: self.follows_another,
+        };
+        let verb = Repair {
+            session,
+            plan,
+            mending,
+        };
+        let outcome = session.run(&verb, claimed, verb.plan.name.as_str()).await;
+        if outcome.is_err() && (has_nudges(&folder)? || !folder.obligations()?.is_empty()) {
+            let is_undone = self.client.is_ready().await
+                && undo(&session.hurried(), &self.client, &folder)
+                    .await
+                    .is_ok();
+            if !is_undone {
+                session.warn(&format!(
+                    "some vectors may still differ in one bit, and activated tenants are still active; a resume or `elysiactl jobs cancel {}` undoes that",
+                    folder.id()
+                ));
+            }
+        }
+        outcome.map(Outcome::from)
+    }
+}
+
+/// The only stage.
+#[derive(Clone, Copy)]
+struct Mend;
+
+impl engine::Stage for Mend {
+    fn name(self) -> &'static str {
+        "mend"
+    }
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct RepairFacts {
+    summary: Option<Summary>,
+}
+
+impl engine::Learned for RepairFacts {
+    const VERSION: u32 = 1;
+}
+
+struct Repair<'a> {
+    session: &'a Session,
+    plan: ScanPlan,
+    mending: Mending<'a>,
+}
+
+impl Verb for Repair<'_> {
+    type Stage = Mend;
+    type Facts = RepairFacts;
+
+    fn before(&self, _: &RepairFacts) -> Result<Vec<Mend>> {
+        Ok(Vec::new())
+    }
+
+    fn after(&self, _: &RepairFacts) -> Result<Vec<Mend>> {
+        Ok(vec![Mend])
+    }
+
+    async fn run(&self, _: Mend, _: &Job, _: RepairFacts) -> Result<RepairFacts> {
+        let scan = Scan::new(
+            self.session,
+            &self.plan,
+            Some(&self.mending),
+            &|_, _| Ok(()),
+        )?;
+        let scan: Running<'_, CheckReport> = Box::pin(scan.run());
+        let summary = Some(summary_of(&scan.await?));
+        // A tenant may have been deactivated between the two writes of an object.
+        undo(self.session, &self.plan.client, &self.mending.folder).await?;
+        Ok(RepairFacts { summary })
+    }
+
+    async fn ends(&self, _: Pass, _: &Job, _: &RepairFacts) -> Result<Ends> {
+        let sources = Group::<CollectionSource>::of(Vec::new());
+        Ok(Ends::new(sources, Group::<CollectionSink>::of(Vec::new())))
+    }
+
+    fn summary(&self, _: &Job, facts: &RepairFacts) -> Result<Summary> {
+        learned_by(Mend, facts.summary.as_ref()).cloned()
+    }
+}
+
+fn summary_of(report: &CheckReport) -> Summary {
+    let mut notes = vec![format!(
+        "this run has mended {}",
+        counted(report.mended, "object")
+    )];
+    if report.unfindable > 0 {
+        notes.push(format!(
+            "{} could not be mended; delete each by its id and write it again, or copy the collection to a new name; `col check --json` lists all ids",
+            counted(report.unfindable, "object")
+        ));
+    }
+    notes.extend(report.holes().take(LISTED).chain(report.notes()));
+    Summary {
+        verdict: report.verdict(),
+        tally: Tally {
+            accepted: report.objects,
+            ..Tally::default()
+        },
+        notes,
+    }
+}

@@ -1,0 +1,261 @@
+//! Lists the objects of a collection and searches for them, some tenants at a time.
+//!
+//! Applications may write meanwhile, and may delete or deactivate tenants. Neither counts as a finding.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::commands::check::mending::Mending;
+use crate::commands::check::report::CheckReport;
+use crate::commands::indexes::{IndexCheck, keys_of};
+use crate::commands::reconcile::InOrder;
+use crate::commands::request::CheckOptions;
+use crate::commands::session::Session;
+use crate::commands::source::Inactive;
+use crate::commands::{lookup, obligations};
+use crate::error::{Kind, Result};
+use crate::job::Bounds;
+use crate::model::{CollectionName, Definition, Key, Tenant};
+use crate::weaviate::{Client, CollectionSource, Index, ReadPlan, TenantStatus, Wanted};
+
+/// The time that another program's batch may need between storing an object and indexing it.
+const GRACE: Duration = Duration::from_secs(30);
+/// The number of active tenants that are scanned together.
+const WINDOW: usize = 100;
+/// The maximum number of inactive tenants that are active at the same time.
+const ACTIVATED: usize = 8;
+
+/// Receives an object and an index that lacks it.
+pub(crate) type OnMiss<'a> = &'a (dyn Fn(&Key, &Index) -> Result<()> + Sync);
+
+/// The collection and its selected tenants, which are sorted.
+pub(super) struct ScanPlan {
+    pub client: Arc<Client>,
+    pub name: CollectionName,
+    pub version: String,
+    pub definition: Definition,
+    /// Only [`Tenant::NONE`] in a collection without tenants.
+    pub active: Vec<Tenant>,
+    pub to_activate: Vec<String>,
+    pub left_out: Vec<String>,
+    skips_inactive: bool,
+}
+
+impl ScanPlan {
+    pub async fn of(
+        session: &Session,
+        client: Arc<Client>,
+        options: &CheckOptions,
+    ) -> Result<Self> {
+        let (name, policy) = (&options.collection, session.context().policy);
+        let found = lookup::find_to_move(session, &client, name).await?;
+        lookup::incarnation(session, &client, name, &found.definition).await?;
+        let (mut active, mut to_activate, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        if found.definition.has_tenants()? {
+            lookup::check_sees_all_tenants(session, &client, name, &options.tenants).await?;
+            all = policy.run("list tenants", || client.tenants(name)).await?;
+        } else {
+            active.push(Tenant::NONE);
+        }
+        let names = all.iter().map(|it| it.name.as_str());
+        let chosen = lookup::matching(&options.tenants, names, name.as_str())?;
+        all.retain(|it| chosen.is_empty() || chosen.contains(&it.name));
+        all.sort_by(|one, two| one.name.cmp(&two.name));
+        for tenant in all {
+            match (tenant.status, options.inactive) {
+                (TenantStatus::Hot, _) => active.push(Tenant::named(&tenant.name)),
+                (TenantStatus::Cold, Inactive::Activate) => to_activate.push(tenant.name),
+                _ => left_out.push(tenant.name),
+            }
+        }
+        Ok(ScanPlan {
+            name: name.clone(),
+            version: found.version,
+            definition: found.definition,
+            skips_inactive: options.inactive == Inactive::Skip,
+            client,
+            active,
+            to_activate,
+            left_out,
+        })
+    }
+
+    fn check<'a>(&self, session: &'a Session) -> Result<IndexCheck<'a>> {
+        IndexCheck::new(session, self.client.clone(), self.definition.clone())
+    }
+}
+
+/// One pass over the selected tenants.
+pub(super) struct Scan<'a> {
+    session: &'a Session,
+    plan: &'a ScanPlan,
+    mending: Option<&'a Mending<'a>>,
+    on_miss: OnMiss<'a>,
+    check: IndexCheck<'a>,
+    report: CheckReport,
+    /// The last reported object of the current window, which may be scanned again.
+    reported: Option<Key>,
+    is_grpc_confirmed: bool,
+}
+
+impl<'a> Scan<'a> {
+    pub fn new(
+        session: &'a Session,
+        plan: &'a ScanPlan,
+        mending: Option<&'a Mending<'a>>,
+        on_miss: OnMiss<'a>,
+    ) -> Result<Self> {
+        Ok(Scan {
+            check: plan.check(session)?,
+            report: CheckReport::default(),
+            reported: None,
+            is_grpc_confirmed: false,
+            session,
+            plan,
+            mending,
+            on_miss,
+        })
+    }
+
+    /// After an error, the job may have activated tenants among its obligations.
+    pub async fn run(mut self) -> Result<CheckReport> {
+        let (plan, policy) = (self.plan, self.session.context().policy);
+        self.report.inactive.clone_from(&plan.left_out);
+        self.report.skips_inactive = plan.skips_inactive;
+        for window in plan.active.chunks(WINDOW) {
+            self.scan_window(window.to_vec()).await?;
+        }
+        for names in plan.to_activate.chunks(ACTIVATED) {
+            let Some(Mending { folder, .. }) = self.mending else {
+                self.report.inactive.extend_from_slice(names);
+                continue;
+            };
+            self.session.stop.check()?;
+            let (client, name) = (&*plan.client, &plan.name);
+            // A tenant that an application has activated since the plan stays active.
+            let inactive = Vec::from_iter(self.with_status(names, TenantStatus::Cold).await?);
+            let activate = || obligations::activate(folder, client, name, &inactive);
+            let owed = policy.run("activate tenants", activate).await?;
+            let window = names.iter().map(|it| Tenant::named(it)).collect();
+            self.scan_window(window).await?;
+            if !inactive.is_empty() {
+                let deactivate = || obligations::deactivate(client, name, &inactive);
+                policy.run("deactivate tenants", deactivate).await?;
+                folder.discharge(&owed)?;
+            }
+        }
+        Ok(self.report)
+    }
+
+    /// Starts again without the tenants that have closed, if a request has failed.
+    async fn scan_window(&mut self, mut window: Vec<Tenant>) -> Result<()> {
+        self.reported = None;
+        // A request could activate a tenant that was deactivated since the plan.
+        self.remove_closed(&mut window).await?;
+        while !window.is_empty() {
+            match Box::pin(self.search(&mut window)).await {
+                Ok(true) => break,
+                Ok(false) => {}
+                Err(error) if error.kind() == Kind::Interrupted => return Err(error),
+                Err(error) => {
+                    let is_away =
+                        error.kind() == Kind::Exhausted && !self.plan.client.is_ready().await;
+                    if is_away || !self.remove_closed(&mut window).await? {
+                        return Err(error);
+                    }
+                }
+            }
+            // The old one may have given up an index because of such a tenant.
+            self.check = self.plan.check(self.session)?;
+        }
+        Ok(())
+    }
+
+    /// False if searches have failed and the window has lost a tenant.
+    async fn search(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
+        let (
+            session,
+            ScanPlan {
+                client,
+                name,
+                definition,
+                ..
+            },
+        ) = (self.session, self.plan);
+        if let Some(first) = window.first().filter(|_| !self.is_grpc_confirmed) {
+            lookup::confirm_grpc(session, client, name, first).await?;
+            self.is_grpc_confirmed = true;
+        }
+        let (tenants, before) = (BTreeSet::from_iter(window.clone()), self.check.checked());
+        if let Some(mending) = self.mending {
+            mending.resolve(&self.check, &tenants).await?;
+        }
+        self.check.wait_for_queue(&tenants).await?;
+        let read = ReadPlan::choose(client, definition, Wanted::Keys)?;
+        let source = CollectionSource::new(client.clone(), name.clone(), window.clone(), read);
+        let mut keys = InOrder::of(&session.context().policy, &source, vec![Bounds::ALL_KEYS]);
+        loop {
+            let found = Box::pin(self.check.next(&mut keys)).await?;
+            let is_last = found.is_none();
+            let mut misses = found.unwrap_or_default().misses;
+            misses.retain(|it| Some(&it.key) > self.reported.as_ref());
+            misses = Box::pin(self.check.confirm(misses, GRACE)).await?;
+            if let Some(mending) = self.mending.filter(|_| !misses.is_empty()) {
+                let missed = keys_of(&misses).len();
+                let left = Box::pin(mending.mend(&self.check, misses)).await?;
+                misses = Box::pin(self.check.confirm(left, GRACE)).await?;
+                self.report.mended += missed.saturating_sub(keys_of(&misses).len()) as u64;
+            }
+            let has_failures = !self.check.gaps().failures.is_empty();
+            if has_failures && self.remove_closed(window).await? {
+                return Ok(false);
+            }
+            self.report.add_misses(&misses);
+            for miss in misses {
+                (self.on_miss)(&miss.key, &miss.index)?;
+                self.reported = Some(miss.key);
+            }
+            if is_last {
+                break;
+            }
+        }
+        // The listing skips a tenant that was deleted.
+        self.remove_closed(window).await?;
+        self.report.objects += self.check.checked() - before;
+        self.report.add_gaps(self.check.gaps());
+        Ok(true)
+    }
+
+    /// Removes the tenants that are no longer active. True if there was one.
+    async fn remove_closed(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
+        let mut names: Vec<String> = window
+            .iter()
+            .filter_map(Tenant::name)
+            .map(str::to_owned)
+            .collect();
+        if names.is_empty() {
+            return Ok(false);
+        }
+        let active = self.with_status(&names, TenantStatus::Hot).await?;
+        window.retain(|it| it.name().is_some_and(|name| active.contains(name)));
+        names.retain(|name| !active.contains(name));
+        self.report.closed.extend_from_slice(&names);
+        Ok(!names.is_empty())
+    }
+
+    async fn with_status(
+        &self,
+        tenants: &[String],
+        status: TenantStatus,
+    ) -> Result<BTreeSet<String>> {
+        let (policy, plan) = (self.session.context().policy, self.plan);
+        let ask = || plan.client.states_of(&plan.name, tenants);
+        let states = policy.run("list tenants", ask).await?.into_iter();
+        Ok(states
+            .filter(|it| it.status == status)
+            .map(|it| it.name)
+            .collect())
+    }
+}

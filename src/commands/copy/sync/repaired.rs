@@ -1,0 +1,75 @@
+//! Keeps a standby a standby while its indexes are repaired, which gives objects new update times.
+
+use std::sync::Arc;
+
+use crate::commands::copy::changes::End;
+use crate::commands::copy::sync::record::Record;
+use crate::commands::session::Session;
+use crate::commands::target::ContentHasher;
+use crate::commands::versions::Version;
+use crate::error::Result;
+use crate::format::Shape;
+use crate::model::{Definition, Key};
+use crate::weaviate::Client;
+
+/// The number of objects that are read at once.
+const AT_ONCE: usize = 32;
+
+/// The record of a standby under repair. No sync runs while it is open.
+pub(in crate::commands) struct RepairedStandby<'a> {
+    session: &'a Session,
+    client: Arc<Client>,
+    definition: Definition,
+    record: Record,
+}
+
+impl<'a> RepairedStandby<'a> {
+    /// `None` if this state directory does not know the collection as a standby.
+    pub fn open(
+        session: &'a Session,
+        client: &Arc<Client>,
+        definition: &Definition,
+    ) -> Result<Option<Self>> {
+        let record = Record::at(session, &definition.name()?, client.address())?;
+        Ok(record.map(|record| RepairedStandby {
+            session,
+            client: client.clone(),
+            definition: definition.clone(),
+            record,
+        }))
+    }
+
+    /// Durably records that these objects, which must be sorted, are written again with the contents that they have. An
+    /// object that another program has changed stays that program's.
+    pub async fn intend(&self, keys: &[Key]) -> Result<()> {
+        let (about, policy) = (&self.record.about, self.session.context().policy);
+        let (name, shape) = (self.definition.name()?, Shape::of(&self.definition)?);
+        let hasher =
+            ContentHasher::without(shape.clone(), about.source_definition.reference_names()?);
+        let end = End::new(
+            &self.client,
+            (&name, &self.definition),
+            &[],
+            (about.has_vectors(), shape),
+        )?;
+        let mut intents = Vec::new();
+        for keys in keys.chunks(AT_ONCE) {
+            self.session.stop.check()?;
+            let page = policy
+                .run("read the standby", || end.objects.these(keys))
+                .await?;
+            let found = hasher.of(&*page.objects)?;
+            for (key, expected) in keys.iter().zip(self.record.expected(keys)?) {
+                if let Some(content) = found.get(key)
+                    && expected.version == Some(Version::Updated(content.times.updated))
+                {
+                    intents.push((key.clone(), Version::Updated(content.fingerprint())));
+                }
+            }
+        }
+        if intents.is_empty() {
+            return Ok(());
+        }
+        self.record.intend(intents)
+    }
+}

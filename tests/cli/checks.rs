@@ -1,0 +1,321 @@
+//! `col check` and its repair.
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Fault, Object, Rule, Settings, When, sample_definition};
+use serde_json::json;
+use support::program::{Ended, Moment, World, start};
+
+const PATCH: (&str, &str) = ("PATCH", "/v1/objects");
+const REPAIR: &str = "col check Article --repair --force";
+const SYNC: &str = "col copy Article Spare --sync";
+
+#[track_caller]
+fn assert_says(ended: &Ended, words: &str) {
+    assert!(
+        ended.stdout.contains(words) || ended.stderr.contains(words),
+        "no `{words}` in {ended:#?}"
+    );
+}
+
+/// A recent object may still be on its way into the index.
+fn pass_time(world: &World) {
+    world.store().advance_clock(Duration::from_mins(2));
+}
+
+/// Takes every fifth object out of the index, beginning with the first.
+fn make_holes(world: &World, name: &str) {
+    for object in world.store().dump(name).iter().step_by(5) {
+        world
+            .store()
+            .unindex(name, &object.tenant, &[object.id], None);
+    }
+    pass_time(world);
+}
+
+fn damaged(objects: usize) -> World {
+    let world = World::with(objects);
+    make_holes(&world, "Article");
+    world
+}
+
+fn with_tenants() -> World {
+    let (world, mut definition) = (
+        World::new(Settings::default()),
+        sample_definition("Article"),
+    );
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    for tenant in ["a", "b", "c"] {
+        world.store().add_tenant("Article", tenant, Activity::Hot);
+    }
+    world.store().fill("Article", 15, 4, 1);
+    make_holes(&world, "Article");
+    world
+}
+
+fn change_first(world: &World, name: &str, change: impl FnOnce(&mut Object)) {
+    let (store, id) = (world.store(), world.store().dump(name)[0].id);
+    let mut object = Object::clone(&store.object(name, "", id).unwrap());
+    change(&mut object);
+    object.updated += 1;
+    store.put(name, "", id, Some(object));
+}
+
+fn retitle(object: &mut Object) {
+    object.properties = json!({"title": "new"}).to_string().into();
+}
+
+fn named(ended: &Ended) -> Vec<String> {
+    let lines = ended
+        .json()
+        .into_iter()
+        .filter(|it| it["type"] == "unfindable");
+    lines
+        .map(|it| it["id"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+fn holes(world: &World) -> Vec<String> {
+    let all = world.store().unfindable("Article");
+    all.iter().map(|(_, id)| id.to_string()).collect()
+}
+
+#[test]
+fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
+    for transport in ["rest", "grpc"] {
+        let world = damaged(50);
+        world.store().fill("Author", 5, 4, 2);
+        let (check, before) = (
+            format!("col check Article Author --transport {transport}"),
+            world.store().dump("Article"),
+        );
+        assert_eq!(
+            named(&world.run(&format!("{check} --json")).with(13)),
+            holes(&world)
+        );
+        let ended = world.run(&check).with(13);
+        assert_says(
+            &ended,
+            &format!("searches by vector miss 10 objects: {}", before[0].id),
+        );
+        assert_says(&ended, &format!("`elysiactl {check} --repair --resume`"));
+        let mut writes = world.writes();
+        writes.retain(|it| !it.ends_with("/Search") && !it.ends_with("Health/Check"));
+        assert_eq!(writes, [""; 0]);
+
+        let ended = world
+            .run(&format!("{check} --repair --resume --force"))
+            .with(0);
+        assert_says(&ended, "done: repair of `Article`: 50 objects");
+        assert_says(&ended, "mended 10 objects");
+        assert_eq!(world.sandbox.count(PATCH.0, PATCH.1), 20);
+        assert_eq!(holes(&world), [""; 0]);
+        assert_eq!(world.store().dump("Article"), before);
+        world.run(&check).with(0);
+    }
+}
+
+#[test]
+fn a_repair_needs_consent() {
+    let world = damaged(10);
+    world.run("col check Article --repair").with(15);
+    world
+        .run(&format!("{REPAIR} --dry-run --json"))
+        .with(0)
+        .json();
+    for (words, variable, code) in [
+        ("col check Article", "ELYSIACTL_REPAIR", 2),
+        (REPAIR, "ELYSIACTL_DRY_RUN", 0),
+    ] {
+        let mut command = world.command(words);
+        command.env(variable, "true");
+        start(command).wait().with(code);
+    }
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    for setting in [r#"protect = ["Art*"]"#, r#"access = "read""#] {
+        let profile = format!("[profile.default]\n{setting}\n");
+        std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
+        world.run("col check A* --repair --force").with(2);
+        world.run("col check A*").with(13);
+    }
+    assert_eq!(world.writes(), [""; 0]);
+    assert!(world.jobs().is_empty());
+}
+
+#[test]
+fn a_killed_repair_leaves_no_changed_vector_however_it_continues() {
+    for (number, moment) in [(1, Moment::After), (3, Moment::Before), (4, Moment::After)] {
+        for next in ["resume", "cancel", "--resume", "--restart"] {
+            let world = damaged(10);
+            let before = world.store().dump("Article");
+            world.run_killed(REPAIR, number, PATCH, moment);
+            assert_says(&world.run(REPAIR).with(8), "earlier repair of `Article`");
+            pass_time(&world);
+            let words = match next {
+                "resume" | "cancel" => format!("jobs {next} {}", world.unfinished().unwrap()),
+                flag => format!("{REPAIR} {flag}"),
+            };
+            world.run(&words).with(0);
+            assert_eq!(world.store().dump("Article"), before, "{number} {next}");
+            assert!(
+                next == "cancel" || holes(&world).is_empty(),
+                "{number} {next}"
+            );
+            assert_eq!(world.unfinished(), None);
+        }
+    }
+}
+
+#[test]
+fn a_repair_counts_as_no_restore() {
+    let world = damaged(10);
+    world.run_killed(REPAIR, 1, PATCH, Moment::Before);
+    let job = world.unfinished().unwrap();
+    let ended = world.run("col backup Article -o out").with(0);
+    assert!(!ended.stderr.contains("unfinished"), "{ended:#?}");
+    assert_says(&world.run("jobs ls").with(0), "repair");
+    world.run(&format!("jobs show {job} --json")).with(0).json();
+    world
+        .run(&format!("jobs cancel {job} --remove-target --force"))
+        .with(2);
+    world
+        .run(&format!("jobs resume {job} --metrics-file job.prom"))
+        .with(0);
+    let metrics = std::fs::read_to_string(world.at("job.prom")).unwrap();
+    assert!(!metrics.contains("\"restore\""), "{metrics}");
+    world
+        .run(&format!("col restore --retry-rejects {job}"))
+        .with(2);
+}
+
+#[test]
+fn what_cannot_be_mended_is_a_difference() {
+    let world = World::new(Settings::default());
+    world.store().fill("Article", 5, 0, 1);
+    let id = world.store().dump("Article")[0].id;
+    world.store().unindex_ids("Article", "", &[id]);
+    pass_time(&world);
+    let ended = world.run(REPAIR).with(13);
+    assert_says(&ended, "1 object could not be mended");
+    assert_says(&ended, &id.to_string());
+}
+
+#[test]
+fn a_check_that_may_not_search_is_incomplete() {
+    let world = damaged(10);
+    let forbidden = Fault::Status {
+        status: 403,
+        retry_after: None,
+        body: json!({"error": [{"message": "forbidden"}]}).to_string(),
+    };
+    world
+        .sandbox
+        .faults()
+        .add(Rule::new("POST", "/v1/graphql", When::Always, forbidden));
+    assert_says(
+        &world.run("col check Article --transport rest").with(3),
+        "not checked",
+    );
+}
+
+#[test]
+fn inactive_tenants_are_named_and_only_a_repair_activates_them() {
+    let world = with_tenants();
+    world.store().set_activity("Article", "b", Activity::Cold);
+    let states = world.store().tenants("Article");
+    assert_says(&world.run(REPAIR).with(3), "were not checked: b");
+    world.run("col check Article").with(3);
+    world.run("col check Article --skip-inactive").with(0);
+    world.run("col check Article --tenant a,c").with(0);
+    world.run("col check Article --tenant d").with(10);
+    world.run("col check Article --activate-tenants").with(2);
+    let repair = format!("{REPAIR} --activate-tenants --resume");
+    world.run_killed(&repair, 1, PATCH, Moment::After);
+    world.run(&repair).with(0);
+    assert_eq!(world.store().tenants("Article"), states);
+    assert_eq!(holes(&world), [""; 0]);
+}
+
+#[test]
+fn a_tenant_that_closes_during_the_check_is_a_note() {
+    // The searches are given up after some tries, or when the time is over.
+    for (is_deleted, time) in [(false, "2s"), (true, "15m")] {
+        for request in [("GET", "/v1/objects"), ("POST", "/v1/graphql")] {
+            let world = with_tenants();
+            let (store, mut others) = (world.store().clone(), world.store().unfindable("Article"));
+            others.retain(|(tenant, _)| tenant != "a");
+            world.at_request(1, request, move || {
+                if is_deleted {
+                    store.remove_tenant("Article", "a");
+                } else {
+                    store.set_activity("Article", "a", Activity::Cold);
+                }
+            });
+            let ended = world
+                .run(&format!(
+                    "col check Article --json --transport rest --retry-for {time}"
+                ))
+                .with(13);
+            assert_says(&ended, "meanwhile were not checked: a");
+            assert_says(&ended, "\"is_complete\":true");
+            assert_eq!(named(&ended).len(), others.len());
+        }
+    }
+}
+
+#[test]
+fn a_tenant_that_is_deleted_while_it_is_mended_does_not_stop_the_repair() {
+    let world = with_tenants();
+    let store = world.store().clone();
+    world.at_request(1, PATCH, move || store.remove_tenant("Article", "a"));
+    world.run(REPAIR).with(0);
+    assert_eq!(holes(&world), [""; 0]);
+}
+
+fn with_standby() -> World {
+    let world = World::with(10);
+    pass_time(&world);
+    world.run(SYNC).with(0);
+    world
+}
+
+#[test]
+fn a_repaired_standby_is_still_a_standby() {
+    for elsewhere in ["", " --state-dir other"] {
+        let world = with_standby();
+        make_holes(&world, "Spare");
+        world
+            .run(&format!("col check Spare --repair --force{elsewhere}"))
+            .with(0);
+        if elsewhere.is_empty() {
+            change_first(&world, "Article", retitle);
+        }
+        world.run(SYNC).with(0);
+        world.assert_equal("Article", "Spare");
+        assert_eq!(world.store().unfindable("Spare"), []);
+    }
+}
+
+#[test]
+fn a_repair_does_not_hide_a_write_to_a_standby() {
+    let world = with_standby();
+    change_first(&world, "Spare", retitle);
+    make_holes(&world, "Spare");
+    world.run("col check Spare --repair --force").with(0);
+    assert_says(&world.run(SYNC).with(8), "no longer a standby");
+}
+
+#[test]
+fn an_alias_always_waits_for_the_index() {
+    let (world, copy) = (
+        World::with(10),
+        "col copy Article New --block-writes --switch-alias Live",
+    );
+    world.run(&format!("{copy} --no-wait-for-index")).with(2);
+    world.run_killed(copy, 1, ("POST", "/v1/batch/objects"), Moment::Before);
+    let job = world.unfinished().unwrap();
+    world
+        .run(&format!("jobs resume {job} --no-wait-for-index"))
+        .with(2);
+}
