@@ -11,6 +11,8 @@ use crate::weaviate::ShardIndexes;
 
 /// The time between two lines of progress.
 const PROGRESS: Duration = Duration::from_secs(10);
+/// A queue of unknown length counts as stalled only after this many times the duration of the run so far.
+const BLIND_PATIENCE: u32 = 100;
 /// How often the training is requested. A shard that has just been loaded ignores the request.
 const TRAININGS: u32 = 3;
 
@@ -95,6 +97,7 @@ impl IndexCheck<'_> {
             return Ok(());
         }
         let (began, name, mut backlog) = (Instant::now(), &self.name, Backlog::default());
+        let worked = self.client.age();
         let (mut before, mut moved, mut said) = (None, began, None::<Instant>);
         loop {
             let retries = self.policy.progress.retries();
@@ -118,7 +121,9 @@ impl IndexCheck<'_> {
                 ));
                 said = Some(Instant::now());
             }
-            if self.is_overdue(moved) {
+            if self.is_overdue(moved)
+                && (left.is_some() || began.elapsed() > worked * BLIND_PATIENCE)
+            {
                 let message = format!(
                     "the server does not finish the index of `{name}`: it still has {vectors} in its queue"
                 );

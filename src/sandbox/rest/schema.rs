@@ -293,7 +293,7 @@ pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
                 }
                 _ => {
                     let mut shown =
-                        json!({"name": shard.name, "status": status, "vectorQueueSize": queued});
+                        json!({"name": shard.name, "status": status, "vectorQueueSize": 0});
                     if call.settings.has(Capability::ReplicaStatus) {
                         let nodes = data.nodes.up().take(if class.is_replicated() {
                             usize::MAX

@@ -79,7 +79,8 @@ impl Client {
                 ..shard
             }));
         }
-        Ok(Some(all))
+        // Some versions leave out what a key may not see.
+        Ok((!all.is_empty()).then_some(all))
     }
 
     /// Makes the shards of a tenant write the logs of their indexes to their files. A batch does that before its own
@@ -115,6 +116,8 @@ impl Client {
             Err(error) if is_closed(&error) || error.message().contains("tenant not found") => {
                 Ok(true)
             }
+            // A proxy may refuse the method.
+            Err(error) if error.kind() == self.role().refused() => Ok(false),
             flushed => flushed.map(|_| true),
         }
     }

@@ -43,7 +43,8 @@ struct StoredError {
 /// Texts for failures that are caused by the state of the server and not by the object, so the batch is retried. Up
 /// to 1.39, a read-only shard reports only its first object as failed, although it stores none. The last three texts
 /// concern a node that cannot be reached or has not loaded its collections yet (1.40).
-const PASSING: [&str; 8] = [
+const PASSING: [&str; 9] = [
+    "too many open files",
     "store is read-only",
     "cannot reach enough replicas",
     "cannot achieve consistency level",

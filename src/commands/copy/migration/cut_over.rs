@@ -133,9 +133,12 @@ async fn copy_last_changes(
         return Ok(Vec::new());
     };
     rounds.until_small().await?;
-    if rounds.took > at_most {
-        // The first round compares more than later ones.
+    let caught_up = Instant::now();
+    rounds.make_searchable(job).await?;
+    if rounds.took > at_most || caught_up.elapsed() > at_most / 2 {
+        // The first round compares more than later ones, and applications write while the index is built.
         rounds.run(false).await?;
+        rounds.make_searchable(job).await?;
     }
     if rounds.took > at_most {
         return Err(too_slow(&format!(
@@ -145,7 +148,6 @@ async fn copy_last_changes(
     }
     let mut is_incomplete = false;
     for passes in &rounds.members {
-        passes.member.make_searchable(job, passes.facts).await?;
         is_incomplete |= !passes.member.target.is_searchable()?;
         is_incomplete |=
             passes.is_stuck || !passes.member.lost_anyway(job, passes.facts)?.is_empty();
@@ -231,8 +233,8 @@ async fn copy_last_changes(
 
 /// Refuses unless searches find what was copied during the block.
 async fn index_last_changes(job: &Job, rounds: &Rounds<'_>) -> Result<()> {
-    for CatchUp { member, facts, .. } in &rounds.members {
-        member.make_searchable(job, facts).await?;
+    rounds.make_searchable(job).await?;
+    for CatchUp { member, .. } in &rounds.members {
         let mut notes = Vec::new();
         if member.target.judge_searches(&mut notes)? != Verdict::Complete {
             return Err(Error::new(Kind::Difference, notes.join("; "))

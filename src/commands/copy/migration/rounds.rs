@@ -6,6 +6,7 @@ use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::catch_up::CatchUp;
 use crate::error::Result;
+use crate::job::Job;
 
 /// A round with at most this many changes is small: the next one would find about as many.
 const SMALL: u64 = 50;
@@ -76,6 +77,14 @@ impl Rounds<'_> {
         }
         self.took = began.elapsed();
         Ok(self.members.iter_mut().map(CatchUp::end_pass).sum())
+    }
+
+    /// Returns once searches find what the rounds have copied.
+    pub async fn make_searchable(&self, job: &Job) -> Result<()> {
+        for CatchUp { member, facts, .. } in &self.members {
+            member.make_searchable(job, facts).await?;
+        }
+        Ok(())
     }
 
     fn rejected(&self) -> usize {
