@@ -130,6 +130,15 @@ impl Versions {
         self.add(keys.iter().map(|key| (key.clone(), version)))
     }
 
+    /// The number of objects that have a version. Reads the whole file.
+    pub async fn count(&self) -> Result<u64> {
+        let (mut recorded, mut count) = (self.between(None, None), 0);
+        while recorded.next().await?.is_some() {
+            count += 1;
+        }
+        Ok(count)
+    }
+
     /// Makes the recorded versions durable.
     pub fn make_durable(&self) -> Result<()> {
         self.file.sync_data().doing(|| self.cannot_write())

@@ -79,8 +79,12 @@ fn a_killed_copy_continues_and_repeats_at_most_one_batch() {
             .with(0);
         assert!(world.store().dump("Article") == other.store().dump("Article"));
         let writes = other.writes();
-        let batches = writes.iter().filter(|path| path.contains(BATCH.1)).count();
-        assert!((6..=7).contains(&batches), "{batches} batches");
+        let batches = writes
+            .iter()
+            .filter(|it| *it == "POST /v1/batch/objects")
+            .count();
+        // A batch in doubt is sent twice more: with nudges, and as it is.
+        assert!((6..=8).contains(&batches), "{batches} batches");
     }
 }
 

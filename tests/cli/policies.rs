@@ -115,8 +115,14 @@ fn equal_objects_are_no_conflict() {
             urls.0, urls.1
         );
         target.run(&command).with(0);
-        let batches = |path: &String| path.contains("batch/objects");
-        assert!(!target.writes().iter().any(batches));
+        let batches = |path: &String| path.contains("/objects");
+        let writes: Vec<String> = target.writes().into_iter().filter(batches).collect();
+        // The flush is the dry run of a deletion.
+        assert_eq!(writes, ["DELETE /v1/batch/objects"]);
+        assert_eq!(
+            target.store().dump("Article"),
+            source.store().dump("Article")
+        );
     }
 }
 

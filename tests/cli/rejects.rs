@@ -45,7 +45,8 @@ fn rejects_are_sent_again_once_and_nothing_else() {
     assert_eq!(world.writes().len(), before);
     world.run(&words).with(0);
     world.assert_equal("Article", "Copy");
-    let sent = world.writes().split_off(before);
+    let (mut sent, flush) = (world.writes().split_off(before), "DELETE /v1/batch/objects");
+    assert_eq!(sent.pop().unwrap(), flush);
     assert!(!sent.is_empty());
     assert!(
         sent.iter().all(|it| *it == "POST /v1/batch/objects"),
@@ -53,7 +54,7 @@ fn rejects_are_sent_again_once_and_nothing_else() {
     );
     let before = world.writes().len();
     world.run(&words).with(0);
-    assert_eq!(world.writes().len(), before, "they are equal by now");
+    assert_eq!(world.writes()[before..], [flush], "they are equal by now");
 }
 
 #[test]

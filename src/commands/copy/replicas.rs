@@ -6,7 +6,6 @@ use crate::commands::copy::changes::{Change, Comparison};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::key_merge::KeyStream;
 use crate::commands::reconcile::InOrder;
 use crate::error::Result;
 use crate::event::Event;
@@ -28,13 +27,9 @@ impl Member<'_> {
     /// Returns once every replica of the target has what the first passes wrote.
     pub(super) async fn spread_written(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let versions = self.versions()?;
-        let (mut recorded, mut count) = (versions.between(None, None), 0);
-        while recorded.next().await?.is_some() {
-            count += 1;
-        }
         // Unlike a listing, the versions include objects that were deleted from the source since.
         self.target.spread_all(versions.between(None, None)).await?;
-        if count >= job.tally_of(self.number).accepted {
+        if versions.count().await? >= job.tally_of(self.number).accepted {
             return Ok(());
         }
         let plan = ReadPlan::choose(&self.source, &self.source_definition, Wanted::Keys)?;

@@ -22,6 +22,7 @@ use crate::commands::target::{
 use crate::commands::tenants::activation::TenantsToActivate;
 use crate::commands::verify::stage;
 use crate::commands::verify::stage::Verification;
+use crate::commands::versions::Versions;
 use crate::commands::{diff, lookup, reconcile};
 use crate::error::Result;
 use crate::format::Shape;
@@ -120,6 +121,11 @@ impl Member<'_> {
             .reference_sink(&facts.made()?.definition, &self.renames)
     }
 
+    /// The keys that the first pass has stored. A power failure or another machine may lack some.
+    pub fn stored_keys(&self) -> Result<Versions> {
+        Versions::open(&self.target.folder.versions_path(self.number)?)
+    }
+
     /// The sink of the first pass.
     pub fn sink(&self, job: &Job, facts: &MemberFacts) -> Result<ConflictSink> {
         let target = &self.target;
@@ -142,7 +148,9 @@ impl Member<'_> {
         };
         let with_vectors = self.request.moves_vectors(&self.archive);
         let existing = ExistingObjects::of(target, made, ours, with_vectors)?;
-        target.resolving(sink, existing)
+        Ok(target
+            .resolving(sink, existing)?
+            .listing_in(self.stored_keys()?))
     }
 
     /// Refuses if an existing object differs, before anything is written.

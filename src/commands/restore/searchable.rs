@@ -14,6 +14,7 @@ use crate::commands::session::Running;
 use crate::commands::target::Writer;
 use crate::commands::versions::{Version, Versions};
 use crate::error::{Error, Kind, Result};
+use crate::job::Job;
 use crate::model::{Key, Tenant};
 use crate::pipe::{Budget, Source};
 
@@ -21,7 +22,7 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 impl Member<'_> {
     /// Returns once every replica has the objects, and searches find them.
-    pub(super) async fn make_searchable(&self, facts: &MemberFacts) -> Result<()> {
+    pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         if self.is_without_objects() {
             return Ok(());
         }
@@ -29,6 +30,7 @@ impl Member<'_> {
         let restored = Restored {
             member: self,
             facts,
+            accepted: job.tally_of(self.number).accepted,
             keys,
         };
         if target.has_replicas() {
@@ -53,16 +55,21 @@ impl Member<'_> {
 struct Restored<'a> {
     member: &'a Member<'a>,
     facts: &'a MemberFacts,
+    accepted: u64,
     keys: OnceCell<Versions>,
 }
 
 impl Restored<'_> {
+    /// The archive is read once more only if the job lacks some of them.
     async fn read_keys(&self) -> Result<Versions> {
         let (member, policy) = (self.member, self.member.session.context().policy);
         let rejected = reconcile::read_rejected(&member.target.folder, member.number)?;
+        let (keys, taken) = (member.stored_keys()?, self.facts.taken()?);
+        if keys.count().await? + taken.repeated >= self.accepted {
+            return Ok(keys);
+        }
         let source = member.archive.source().only(member.selection(self.facts)?);
         let mut pages = Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
-        let keys = member.target.key_file("written")?;
         while let Some(mut page) = pages.next().await? {
             member.session.stop.check()?;
             page.keys.retain(|key| !rejected.contains(key));

@@ -206,6 +206,7 @@ fn of(member: &Member<'_>, error: Error) -> Error {
 async fn run_one(
     member: &Member<'_>,
     stage: Stage,
+    job: &Job,
     facts: &mut MemberFacts,
     is_needed_later: bool,
 ) -> Result<()> {
@@ -218,11 +219,11 @@ async fn run_one(
                 .prepare_tenants(facts.made()?, member.tenants(facts)?)
                 .await?;
         }
-        Stage::MakeSearchable => Box::pin(member.make_searchable(facts)).await?,
+        Stage::MakeSearchable => Box::pin(member.make_searchable(job, facts)).await?,
         Stage::Count => member.count(facts).await?,
         Stage::Verify if member.is_to_be_verified()? => {
             if member.target.doubts_earlier_writes()? {
-                Box::pin(member.make_searchable(facts)).await?;
+                Box::pin(member.make_searchable(job, facts)).await?;
             }
             facts.verify(member.verify(facts).await?);
         }
@@ -302,7 +303,7 @@ impl Verb for Restore<'_> {
             let is_over = facts.is_released && !is_late;
             if !job.set_aside.contains_key(&member.number) && !is_over {
                 let outcome =
-                    run_one(member, stage, facts, self.is_needed_later(member, job)).await;
+                    run_one(member, stage, job, facts, self.is_needed_later(member, job)).await;
                 outcome.map_err(|error| of(member, error))?;
             }
         }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::commands::session::notes;
 use crate::commands::target::contents::Match;
 use crate::commands::target::{Rules, Target, Wording};
+use crate::commands::versions::{Version, Versions};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Conflicts, Job, Lane, Member, Receipt, TenantTally};
@@ -28,11 +29,21 @@ const LACKS_REFERENCES: &str =
 pub(in crate::commands) struct ConflictSink {
     sink: CollectionSink,
     resolver: Option<Resolver>,
+    stored: Option<Versions>,
+}
+
+impl ConflictSink {
+    /// Adds the keys of the accepted objects to this file.
+    pub fn listing_in(self, stored: Versions) -> Self {
+        let stored = Some(stored);
+        ConflictSink { stored, ..self }
+    }
 }
 
 /// A batch whose existing objects are looked up before it is written.
 pub(in crate::commands) struct ConflictBatch {
     lane: Lane,
+    keys: Vec<Key>,
     pages: Vec<Page>,
     /// The objects to write; with a resolver, `None` until the conflicts are known.
     batch: Option<<CollectionSink as Sink>::Batch>,
@@ -69,7 +80,11 @@ impl Target<'_> {
             existing,
             began,
         });
-        Ok(ConflictSink { sink, resolver })
+        Ok(ConflictSink {
+            sink,
+            resolver,
+            stored: None,
+        })
     }
 }
 
@@ -265,6 +280,7 @@ impl Sink for ConflictSink {
     fn begin(&self, lane: &Lane) -> ConflictBatch {
         ConflictBatch {
             lane: lane.clone(),
+            keys: Vec::new(),
             pages: Vec::new(),
             batch: self.resolver.is_none().then(|| self.sink.begin(lane)),
             found: BatchConflicts::default(),
@@ -272,6 +288,7 @@ impl Sink for ConflictSink {
     }
 
     fn append(&self, batch: &mut ConflictBatch, page: &Page) -> Result<Appetite> {
+        batch.keys.extend_from_slice(&page.keys);
         match &mut batch.batch {
             Some(batch) => self.sink.append(batch, page),
             None => {
@@ -316,6 +333,11 @@ impl Sink for ConflictSink {
         applied.rejects.extend_from_slice(&batch.found.rejects);
         applied.receipt.conflicts = batch.found.conflicts;
         applied.left.clone_from(&batch.found.left);
+        if let Some(stored) = &self.stored {
+            let rejected: HashSet<&Key> = applied.rejects.iter().map(|it| &it.key).collect();
+            batch.keys.retain(|key| !rejected.contains(key));
+            stored.set(&batch.keys, Version::Uncertain)?;
+        }
         Ok(applied)
     }
 
