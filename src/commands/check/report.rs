@@ -50,9 +50,7 @@ impl CheckReport {
     }
 
     pub(super) fn add_gaps(&mut self, gaps: Gaps) {
-        self.gaps.notes.extend(gaps.notes);
-        self.gaps.refusals.extend(gaps.refusals);
-        self.gaps.failures.extend(gaps.failures);
+        self.gaps.add(gaps);
     }
 
     /// False if something that was asked for could not be searched.

@@ -79,6 +79,7 @@ impl Target<'_> {
             rules,
             existing,
             began,
+            failed_since: rules.retried_since.filter(|_| self.has_replicas()),
         });
         Ok(ConflictSink {
             sink,
@@ -94,6 +95,8 @@ struct Resolver {
     existing: ExistingObjects,
     /// The start of the job in Unix milliseconds. It has not written older objects.
     began: i64,
+    /// The start of the job whose rejects are sent again, if it may have left holes in replicas that no check sees.
+    failed_since: Option<i64>,
 }
 
 /// What happens to an existing object.
@@ -116,11 +119,8 @@ impl Resolver {
         let mut found = BatchConflicts::default();
         for pair in self.existing.pairs(pages).await? {
             let decision = self.decide(&pair, is_repeated)?;
-            let may_be_ours = is_repeated && pair.theirs.times.updated >= self.began
-                || self
-                    .rules
-                    .retried_since
-                    .is_some_and(|since| pair.theirs.times.updated < since);
+            let since = self.failed_since.or(is_repeated.then_some(self.began));
+            let may_be_ours = since.is_some_and(|since| pair.theirs.times.updated >= since);
             if may_be_ours && matches!(decision, Decision::Leave | Decision::Adopt) {
                 found.doubted.push(pair.key.clone());
             }
