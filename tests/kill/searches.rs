@@ -207,7 +207,7 @@ fn a_move_waits_for_the_index_before_it_blocks_writes() {
     let (world, _) = world();
     let (store, (tell, told)) = (world.store().clone(), std::sync::mpsc::channel());
     store.add_alias("Live", "Article");
-    store.queue_vectors(1);
+    store.queue_vectors(3);
     let block = ("PUT", "/v1/schema/Article/shards/");
     world.at_request(1, block, move || {
         tell.send(store.unfindable("Copy")).unwrap();

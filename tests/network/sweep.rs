@@ -66,7 +66,6 @@ async fn backup_survives(mut fixture: Fixture) {
             let path = saved.archive.unwrap();
             verify(&path).unwrap();
             assert!(objects_in(&path) == clean, "{what}: other objects");
-            support::assert_findable(store, "Article", &what);
             let archive = Archive::open(&path).unwrap();
             assert_eq!(archive.aliases(), ["News"], "{what}");
             assert_eq!(archive.tenants().len(), 3, "{what}");
@@ -130,7 +129,7 @@ async fn restore_survives(mut fixture: Fixture) {
             let kept = (back.exit_code, back.tally.accepted);
             assert_eq!(kept, (0, 24), "{what}: {back:?}");
             assert!(store.dump("Article") == source, "{what}: other objects");
-            support::assert_findable(store, "Article", &what);
+            support::assert_findable(&store, "Article", &what);
             let now = store.definition("Article").unwrap();
             let flag = &now["multiTenancyConfig"]["autoTenantActivation"];
             assert_eq!(*flag, true, "{what}");

@@ -203,11 +203,12 @@ impl IndexCheck<'_> {
         Ok(StoredObjects {
             check: self,
             range: Pages::of(&self.policy, "read objects", source.clone(), range, READ),
-            allowance: if wanted.len() > BY_ID {
+            allowance: if wanted.len() > MAX_DENSITY {
                 wanted.len() * MAX_DENSITY
             } else {
                 0
             },
+            by_id: BY_ID,
             source,
             wanted,
             absent: Vec::new(),
@@ -222,6 +223,8 @@ struct StoredObjects<'a> {
     range: Pages<Arc<CollectionSource>>,
     /// How many more objects of the range are worth reading.
     allowance: usize,
+    /// How many objects are read by their ids at once. Each may be a request, and one failure spoils all.
+    by_id: usize,
     wanted: BTreeSet<Key>,
     absent: Vec<Key>,
 }
@@ -239,7 +242,7 @@ impl StoredObjects<'_> {
             self.allowance = self.allowance.saturating_sub(page.objects_read());
             return self.take(&page).map(Some);
         }
-        let mut keys: Vec<Key> = self.wanted.iter().take(BY_ID).cloned().collect();
+        let mut keys: Vec<Key> = self.wanted.iter().take(self.by_id).cloned().collect();
         let mut tries = self.check.policy.tries("read objects");
         let mut suspicion = Suspicion::default();
         let page = loop {
@@ -247,9 +250,9 @@ impl StoredObjects<'_> {
                 Ok(page) => break page,
                 Err(error) => error,
             };
-            if keys.len() > 1 && matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge)
-            {
-                keys.truncate(keys.len() / 2);
+            if keys.len() > 1 && (error.is_transient() || error.reaction() == Reaction::TooLarge) {
+                self.by_id = keys.len() / 2;
+                keys.truncate(self.by_id);
             } else if suspicion.grows_certain(&error) && error.reaction() == Reaction::Suspect {
                 self.skip(&keys[0]);
                 return Ok(Some(Vec::new()));

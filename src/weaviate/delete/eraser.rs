@@ -49,6 +49,8 @@ pub struct DeleteBatch {
     keys: Vec<Key>,
     /// The number of deleted objects.
     done: usize,
+    /// The objects before this position are deleted one by one.
+    singly_until: usize,
     time_outs: TimeOuts,
     suspicion: Suspicion,
     /// True if an earlier run may have started this batch. Its objects may have been written again since then.
@@ -136,13 +138,19 @@ impl CollectionEraser {
     /// Deletes the remaining objects of the batch. The size of a request is limited by earlier time-outs.
     async fn delete_all(&self, batch: &mut DeleteBatch) -> Result<()> {
         while let Some(first) = batch.keys.get(batch.done) {
+            if batch.done < batch.singly_until {
+                self.client.delete_object(&self.name, first).await?;
+                batch.done += 1;
+                continue;
+            }
             let most = self.portion().most();
             let left = batch.keys[batch.done..].iter().take(most);
             let count = left.take_while(|key| key.tenant == first.tenant).count();
             let keys = &batch.keys[batch.done..batch.done + count];
             let began = Instant::now();
             match self.delete(&first.tenant, keys).await {
-                Ok(()) => {
+                Ok(false) if self.is_thorough => batch.singly_until = batch.done + count,
+                Ok(_) => {
                     self.portion().went_well(count, began.elapsed());
                     batch.time_outs.clear();
                     batch.done += count;
@@ -171,7 +179,8 @@ impl CollectionEraser {
         Ok(())
     }
 
-    async fn delete(&self, tenant: &Tenant, keys: &[Key]) -> Result<()> {
+    /// False if the filter has not matched all of them.
+    async fn delete(&self, tenant: &Tenant, keys: &[Key]) -> Result<bool> {
         let ids: Vec<String> = keys.iter().map(|key| key.id.to_string()).collect();
         let body = json!({
             "match": {"class": self.name.as_str(), "where": {"path": ["id"], "operator": "ContainsAny", "valueTextArray": ids}},
@@ -198,7 +207,7 @@ impl CollectionEraser {
             return if believed.is_transient() {
                 Err(believed)
             } else {
-                Ok(())
+                Ok(true)
             };
         }
         let reply: DeleteReply = self.client.parse("delete a batch", &reply)?;
@@ -215,12 +224,7 @@ impl CollectionEraser {
             });
             return Err(not_all(&why));
         }
-        if self.is_thorough && (results.matches as usize) < keys.len() {
-            for key in keys {
-                self.client.delete_object(&self.name, key).await?;
-            }
-        }
-        Ok(())
+        Ok(results.matches as usize >= keys.len())
     }
 }
 
@@ -243,6 +247,7 @@ impl Sink for CollectionEraser {
             seq: lane.seq,
             keys: Vec::new(),
             done: 0,
+            singly_until: 0,
             time_outs: TimeOuts::default(),
             suspicion: Suspicion::default(),
             is_repeated: lane.intent.is_some(),

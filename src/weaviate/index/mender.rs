@@ -22,8 +22,10 @@ use crate::weaviate::index::kinds::{Index, Indexes};
 use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points};
 use crate::weaviate::read::list_page::ListedPage;
 
-/// How often an object is requested before it counts as unreadable.
+/// How often an object is requested without a pause.
 const READS: usize = 4;
+/// After this many rounds in which every object fails, the caller decides when to try again.
+const IDLE_ROUNDS: usize = 3;
 
 /// Makes the encoded [`Doubts`] durable.
 pub(crate) type SaveDoubts = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync>;
@@ -149,28 +151,47 @@ impl Mender {
     /// Makes every replica index these objects again. Returns those that have nothing to nudge, or for which the server
     /// refuses it. Ignores missing objects. After an error, the call must be repeated.
     pub async fn mend(&self, keys: &[Key]) -> Result<Vec<Key>> {
-        let Some(first) = keys.first() else {
-            return Ok(Vec::new());
-        };
-        self.client
-            .expect_replicas(&self.name, &first.tenant)
-            .await?;
-        let (indexes, mut nudged, mut stuck) = (self.indexes(), Vec::new(), Vec::new());
-        for (key, read) in keys.iter().zip(all(keys, |key| self.read(key)).await) {
-            let mut points = match read {
-                Ok(Some(points)) => points,
-                Ok(None) => continue,
-                Err(error) if error.reaction() == Reaction::Suspect => {
-                    stuck.push(key.clone());
-                    continue;
-                }
-                Err(error) => return Err(error),
+        let (mut open, mut stuck, mut idle) = (keys.to_vec(), Vec::new(), 0);
+        // On a bad link some of so many requests always fail, so this continues while any object gets through.
+        while !open.is_empty() {
+            let mut failed = Box::pin(self.mend_once(&open, &mut stuck)).await?;
+            idle = if failed.len() < open.len() {
+                0
+            } else {
+                idle + 1
             };
-            // An earlier attempt may have stopped halfway.
-            self.undo(&mut points);
-            match points.nudge(&indexes) {
-                Some((index, nudge)) => nudged.push((points, index, nudge)),
-                None => stuck.push(key.clone()),
+            open = failed.keys().cloned().collect();
+            if let Some((_, error)) = failed.pop_first()
+                && (idle == IDLE_ROUNDS || !error.is_transient())
+            {
+                return Err(error);
+            }
+        }
+        Ok(stuck)
+    }
+
+    /// Returns the objects for which a request has failed. There must be at least one key.
+    async fn mend_once(&self, keys: &[Key], stuck: &mut Vec<Key>) -> Result<BTreeMap<Key, Error>> {
+        self.client
+            .expect_replicas(&self.name, &keys[0].tenant)
+            .await?;
+        let (indexes, mut nudged, mut failed) = (self.indexes(), Vec::new(), BTreeMap::new());
+        for (key, read) in keys.iter().zip(all(keys, |key| self.read(key)).await) {
+            let was_nudged = self.doubts.lock().nudge_of(key).is_some();
+            match read {
+                Ok(None) => {}
+                Ok(Some(mut points)) => {
+                    // An earlier attempt may have stopped halfway.
+                    self.undo(&mut points);
+                    match points.nudge(&indexes) {
+                        Some((index, nudge)) => nudged.push((points, index, nudge)),
+                        None => stuck.push(key.clone()),
+                    }
+                }
+                Err(error) if error.reaction() == Reaction::Suspect && !was_nudged => {
+                    stuck.push(key.clone())
+                }
+                Err(error) => failed.extend([(key.clone(), error)]),
             }
         }
         if !nudged.is_empty() {
@@ -181,27 +202,36 @@ impl Mender {
                 }
             })?;
         }
-        let sent = all(&nudged, |(points, index, _)| self.patch(points, index)).await;
-        // Also after a failure, so that few objects wait with a nudge for the next attempt.
-        self.put_back(keys).await?;
+        let sent = all(&nudged, |(points, index, _)| {
+            self.nudge_and_put_back(points, index)
+        })
+        .await;
         for ((points, ..), sent) in nudged.into_iter().zip(sent) {
             match sent {
-                Err(error) if error.kind() == self.client.role().refused() => {
-                    stuck.push(points.key)
-                }
-                sent => sent?,
+                Ok(true) => {}
+                Ok(false) => stuck.push(points.key),
+                Err(error) => failed.extend([(points.key, error)]),
             }
         }
-        self.settle(keys)?;
-        Ok(stuck)
+        self.settle(keys.iter().filter(|key| !failed.contains_key(key)))?;
+        Ok(failed)
+    }
+
+    /// False if the server refuses the nudge.
+    async fn nudge_and_put_back(&self, nudged: &Points, index: &Index) -> Result<bool> {
+        let sent = self.patch(nudged, index).await;
+        // Also after a failure, so that few objects wait with a nudge for the next attempt.
+        self.put_one_back(&nudged.key).await?;
+        match sent {
+            Err(error) if error.kind() == self.client.role().refused() => Ok(false),
+            sent => sent.map(|()| true),
+        }
     }
 
     /// Gives those of these objects that still have a nudged value their true one.
     pub async fn put_back(&self, keys: &[Key]) -> Result<()> {
-        all(keys, |key| self.put_one_back(key))
-            .await
-            .into_iter()
-            .collect()
+        let results = all(keys, |key| self.put_one_back(key)).await;
+        results.into_iter().collect()
     }
 
     async fn put_one_back(&self, key: &Key) -> Result<()> {
@@ -231,7 +261,7 @@ impl Mender {
                 None => client.true_object(request).await,
             };
             match read {
-                Err(error) if error.reaction() == Reaction::Suspect && reads < READS => {}
+                Err(error) if error.is_transient() && reads < READS => {}
                 read => break read?,
             }
         };

@@ -40,6 +40,8 @@ pub(super) struct Object {
     pub centroids: Computation,
     /// True if a write of its references had an unknown outcome.
     pub is_doubted: bool,
+    /// The number of its lists that were emptied, so that they are indexed again.
+    pub emptied: usize,
     pub suspicion: Suspicion,
     /// How many times the references differed when they were read back.
     differences: u32,
@@ -55,6 +57,7 @@ impl Object {
             links,
             centroids: Computation::Due,
             is_doubted: false,
+            emptied: 0,
             suspicion: Suspicion::default(),
             differences: 0,
         }
@@ -142,7 +145,12 @@ impl ReferenceBatch {
                 object.links.lists.len() + 1 + usize::from(object.centroids == Computation::Done)
             }
         });
-        steps.sum()
+        // An emptied list counts for more than the steps that its object repeats.
+        let mended = self.objects.iter().map(|it| {
+            it.emptied * (it.links.lists.len() + 3)
+                + usize::from(it.state == State::Settled && !it.is_doubted)
+        });
+        steps.chain(mended).sum()
     }
 
     /// The outcome, after all objects are finished.

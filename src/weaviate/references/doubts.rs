@@ -24,23 +24,34 @@ impl ReferenceSink {
         for some in doubted.chunks_mut(Mender::AT_ONCE) {
             let keys: Vec<Key> = some.iter().map(|it| it.links.key.clone()).collect();
             let stuck = Box::pin(mender.mend(&keys)).await?;
-            mender.note_unmended(if self.are_new { 0 } else { stuck.len() })?;
+            let mut unmended = 0;
             for object in some {
-                if self.are_new && stuck.contains(&object.links.key) {
+                let is_stuck = stuck.contains(&object.links.key);
+                // Only once, because a bad link would never let it end.
+                if is_stuck && self.are_new && object.emptied < object.links.lists.len() {
+                    self.empty_lists(object).await?;
                     (object.state, is_open) = (State::Replacing(0), true);
-                    for List { property, .. } in &object.links.lists {
-                        let empty = List {
-                            property: property.clone(),
-                            targets: Vec::new(),
-                        };
-                        self.client
-                            .replace_references(&self.name, &object.links.key, &empty)
-                            .await?;
-                    }
+                } else {
+                    unmended += usize::from(is_stuck);
                 }
                 object.is_doubted = false;
             }
+            mender.note_unmended(unmended)?;
         }
         Ok(is_open)
+    }
+
+    async fn empty_lists(&self, object: &mut Object) -> Result<()> {
+        while let Some(list) = object.links.lists.get(object.emptied) {
+            let empty = List {
+                property: list.property.clone(),
+                targets: Vec::new(),
+            };
+            self.client
+                .replace_references(&self.name, &object.links.key, &empty)
+                .await?;
+            object.emptied += 1;
+        }
+        Ok(())
     }
 }

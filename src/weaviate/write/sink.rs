@@ -241,8 +241,15 @@ impl CollectionSink {
     async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
         let displaced = Box::pin(self.displace(batch, &range)).await?;
         let outcomes = self.store(&mut batch.request, &range, false).await;
-        if outcomes.as_ref().is_err_and(Error::is_transient) {
+        if let Some(error) = outcomes.as_ref().err().filter(|it| it.is_transient()) {
             batch.doubt_range(range.clone());
+            batch.displacements = match error.reaction() {
+                // Further writes would blur the search for the object that causes it.
+                Reaction::Suspect => 0,
+                _ => batch
+                    .displacements
+                    .saturating_sub((!displaced.is_empty()).into()),
+            };
         }
         let outcomes = outcomes?;
         if let Some(reason) = common_failure(&outcomes) {

@@ -34,6 +34,8 @@ pub struct Batch {
     pub(super) doubted: Arc<Mutex<BTreeSet<Key>>>,
     /// The objects that were refused in the other format.
     pub(super) refused: BTreeSet<Key>,
+    /// How many more times a displacement may be in vain. A bad link may never carry two batches in a row.
+    pub(super) displacements: u8,
     pub(super) mended: usize,
 }
 
@@ -54,6 +56,7 @@ impl Batch {
             is_repeated: false,
             doubted: Arc::default(),
             refused: BTreeSet::new(),
+            displacements: 2,
             mended: 0,
         }
     }

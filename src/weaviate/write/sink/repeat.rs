@@ -1,7 +1,7 @@
 //! Repeats a write that is in doubt, so that its objects are indexed.
 //!
 //! The stored objects are displaced first: by a batch with a nudge in each, or, where that is allowed, by a deletion. If
-//! the true batch then fails, both are repeated. The mender takes the objects that cannot be displaced.
+//! the true batch then fails, both are repeated. The mender takes, one by one, the objects for which this does not work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -32,6 +32,7 @@ impl CollectionSink {
         range: &Range<usize>,
     ) -> Result<BTreeSet<Key>> {
         let mut doubted = batch.doubted_in(range);
+        doubted.retain(|_| batch.displacements > 0);
         let (Some(Repeats { mender, may_delete }), Some(first)) = (&self.repeats, doubted.first())
         else {
             return Ok(BTreeSet::new());
