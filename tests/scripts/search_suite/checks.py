@@ -31,6 +31,7 @@ def make_holes(run):
         if program := run.options.earlier_program:
             run.attempt([word for word in restore_words(run) if word != "--resume"], ["cut@new", "cut@new"], program)
             run.hits.clear()
+            run.proxy.sent.clear()
             activate(run)
         else:
             cut_import(run)
