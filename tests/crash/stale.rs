@@ -234,15 +234,16 @@ async fn nothing_is_taken_away(transport: Transport) {
         *seen.lock().unwrap() += usize::from(now < count);
     });
     is_whole(&scene.run_silently(&connection).await.unwrap());
-    assert_eq!((*lost.lock().unwrap(), sandbox.count("DELETE", "")), (0, 0));
+    // The flush of the indexes is the dry run of a deletion.
+    assert_eq!((*lost.lock().unwrap(), sandbox.count("DELETE", "")), (0, 1));
     assert_eq!(sandbox.count_calls("BatchDelete"), 0);
-    // At most one batch may be sent again.
+    // At most one batch may be sent again, first with nudges.
     let left = OBJECTS - count;
     let sent = match transport {
         Transport::Rest => sandbox.count("POST", "/v1/batch/objects"),
         _ => sandbox.count_calls("BatchObjects"),
     };
-    assert!(sent <= left.div_ceil(scene.batch as usize) + 1, "{sent}");
+    assert!(sent <= left.div_ceil(scene.batch as usize) + 2, "{sent}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

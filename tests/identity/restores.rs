@@ -153,6 +153,15 @@ async fn new_objects_in_other_tenants_do_not_hide_that_one_lost_its_objects() {
         let outcome = commands::restore(&session, &world.restore(&here))
             .await
             .unwrap();
+        if is_created_again {
+            assert_eq!((outcome.exit_code, store.count(NAME)), (3, OBJECTS + 40));
+            let notes = [
+                "the collection holds 40 objects too many: another program writes to it",
+                "written again, because the server had lost them: 40 objects",
+            ];
+            assert_eq!(outcome.notes, notes);
+            continue;
+        }
         assert_eq!(store.count(NAME), OBJECTS);
         assert_eq!(outcome.exit_code, 13);
         assert_eq!(outcome.notes, ["these tenants lack 40 objects: blue"]);

@@ -1,6 +1,8 @@
 //! Searches find every object after a job has ended with 0, whatever interrupted it or its mending.
 
-use elysiactl::sandbox::{Dumped, Fault, Object, Rule, Settings, Store, When, sample_definition};
+use elysiactl::sandbox::{
+    Dumped, Fault, Object, ObjectFault, Rule, Settings, Store, When, sample_definition, sample_id,
+};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
@@ -185,6 +187,26 @@ fn objects_that_the_server_has_lost_are_written_again() {
         world.run(if is_copy { &copy } else { &restore }).with(0);
         assert_usable(&world);
     }
+}
+
+#[test]
+fn an_object_that_a_catch_up_cannot_copy_does_not_count_as_lost() {
+    let (world, _) = world();
+    let (store, faults) = (world.store().clone(), world.sandbox.faults());
+    faults.fail_object(sample_id("Article", 2, 0), ObjectFault::Refused);
+    world.at_request(1, FLUSH, move || store.fill("Article", 2, 4, 2));
+    cut(&world, 1, BATCH);
+    let ended = world.run("col copy Article Copy --catch-up").with(3);
+    assert!(!ended.stderr.contains("had lost"), "{ended:#?}");
+    assert_eq!(world.store().count("Copy"), 31);
+}
+
+#[test]
+fn without_the_wait_a_job_says_what_is_queued() {
+    let (world, restore) = world();
+    world.store().queue_vectors(0);
+    let ended = world.run(&format!("{restore} --no-wait-for-index")).with(0);
+    assert!(ended.stderr.contains("not indexed yet: 30;"), "{ended:#?}");
 }
 
 #[test]

@@ -267,9 +267,9 @@ async fn only_values_that_grpc_cannot_transfer_use_rest() {
     comes_back("exact types", &sandbox, LAYOUTS[0]).await;
     let pages = "/v1/objects?class=Kind&limit=100";
     assert_eq!(sandbox.count("GET", pages), 0);
-    // The first batch proves that gRPC leads to the same server; the second one has the two objects with an `int` of
-    // 2^63, one of them in a list.
-    assert_eq!(sandbox.count("POST", "/v1/batch/objects") - batches, 2);
+    // The first batch proves that gRPC leads to the same server; the others have the two objects with an `int` of
+    // 2^63, one of them in a list. gRPC has refused them, so they are in doubt and are nudged first.
+    assert_eq!(sandbox.count("POST", "/v1/batch/objects") - batches, 3);
     assert!(sandbox.count_calls("BatchObjects") > 0);
     sandbox.stop().await;
 }

@@ -40,7 +40,7 @@ pub(super) fn tenants() -> Kind {
 pub(super) fn settings() -> Kind {
     let definition = json!({"description": "all of it", "vectorizer": "none", "vectorIndexType": "hnsw",
     "vectorIndexConfig": {"distance": "l2-squared", "ef": 64, "efConstruction": 100, "maxConnections": 16, "flatSearchCutoff": 1000, "skip": false,
-        "sq": {"enabled": true, "trainingLimit": 50000, "rescoreLimit": 30}},
+        "sq": {"enabled": false, "trainingLimit": 50000, "rescoreLimit": 30}},
     "invertedIndexConfig": {"bm25": {"b": 0.5, "k1": 1.5}, "cleanupIntervalSeconds": 30, "indexNullState": true, "indexPropertyLength": true,
         "indexTimestamps": true, "stopwords": {"preset": "en", "additions": ["foo"], "removals": ["the"]}},
     "replicationConfig": {"factor": 1, "deletionStrategy": "NoAutomatedResolution"},
@@ -65,11 +65,12 @@ pub(super) fn indexes() -> Kind {
         "flatbq": with("flat", json!({"distance": "cosine", "bq": {"enabled": true, "rescoreLimit": 10, "cache": true}})),
         "pq": with("hnsw", json!({"distance": "dot", "pq": {"enabled": true, "segments": 2, "centroids": 16, "trainingLimit": 1000}})),
         "rq": with("hnsw", json!({"distance": "cosine", "rq": {"enabled": true, "bits": 8, "rescoreLimit": 20}})),
+        "sq": with("hnsw", json!({"sq": {"enabled": true, "trainingLimit": 50000, "rescoreLimit": 30}})),
         "manhattan": with("hnsw", json!({"distance": "manhattan"})),
     }});
     let objects = (0..20u32).map(|n| {
         json!({"id": id(n.into()), "properties": {"t": "x"},
-        "vectors": {"flatbq": [1, n, 3], "pq": [1, 2, 3, n], "rq": [n, 1], "manhattan": [n]}})
+        "vectors": {"flatbq": [1, n, 3], "pq": [1, 2, 3, n], "rq": [n, 1], "sq": [1, n], "manhattan": [n]}})
     });
     Kind {
         since: (1, 32),
