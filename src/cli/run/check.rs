@@ -61,6 +61,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
         ..ends.servers().main
     };
     let (mut outcomes, mut unfindable, mut verdict) = (Outcomes::default(), 0, Verdict::Complete);
+    let mut damaged = Vec::new();
     for options in options(&session, &ends, args).await? {
         let name = options.collection.as_str();
         let (screen, is_json) = (&run.screen, run.invocation.cli.output.json);
@@ -74,6 +75,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
             Ok(report) => {
                 show(run, name, &report)?;
                 unfindable += report.unfindable;
+                damaged.extend((report.unfindable > 0).then(|| name.to_owned()));
                 verdict = verdict.max(report.verdict());
             }
             Err(error) => outcomes.add(&*run.screen, name, Err(error)),
@@ -85,7 +87,11 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let outcome = if unfindable > 0 {
         let message = format!("searches miss {}", counted(unfindable, "stored object"));
         let hint = format!("to repair the indexes, run `{SAME_COMMAND} --repair --resume`");
-        Err(run.with_same_command(Error::new(Kind::Difference, message).with_hint(hint)))
+        let error = run.with_same_command(Error::new(Kind::Difference, message).with_hint(hint));
+        // A repair would ask for each healthy collection, too.
+        let typed = Vec::from_iter(args.names.iter().map(|it| commands::quoted(it)));
+        let [typed, damaged] = [typed, damaged].map(|names| format!(" check {} ", names.join(" ")));
+        Err(error.map_texts(|text| text.replacen(&typed, &damaged, 1)))
     } else {
         Ok(Outcome {
             exit_code: verdict.exit_code(),

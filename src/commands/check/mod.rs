@@ -7,9 +7,11 @@ mod repair;
 mod report;
 mod scan;
 
+use crate::commands::identity::warn_of_unfinished_writers;
 use crate::commands::request::CheckOptions;
 use crate::commands::server::Server;
 use crate::commands::session::{Running, Session};
+use crate::error::Result;
 use crate::weaviate::Role;
 pub(super) use repair::{cancel, repair};
 pub(crate) use report::CheckReport;
@@ -24,7 +26,29 @@ pub(crate) fn check_indexes<'a>(
 ) -> Running<'a, CheckReport> {
     Box::pin(async move {
         let plan = ScanPlan::of(session, server.client(Role::Source)?, options).await?;
+        warn_of_unfinished_writers(session, &plan.client, &plan.name).await?;
+        warn_of_unfinished_repair(session, &plan)?;
         let scan = Scan::new(session, &plan, None, on_miss)?;
         session.stop.cuts_short(Box::pin(scan.run())).await
     })
+}
+
+/// Searches also find an object that a repair has left with a nudge.
+fn warn_of_unfinished_repair(session: &Session, plan: &ScanPlan) -> Result<()> {
+    for state in session
+        .state
+        .jobs()?
+        .into_iter()
+        .filter_map(|it| it.state.ok())
+    {
+        let is_here = state.collection() == plan.name.as_str()
+            && state.address.as_deref() == Some(plan.client.address());
+        if is_here && !state.is_done && state.spec.identity.is_repair() {
+            session.warn(&format!(
+                "a repair of `{}` is unfinished, so some vectors may differ in one bit; run `elysiactl jobs resume {}`",
+                plan.name, state.job
+            ));
+        }
+    }
+    Ok(())
 }

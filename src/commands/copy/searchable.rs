@@ -8,6 +8,7 @@ use tokio::sync::OnceCell;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
+use crate::commands::copy::request::{CATCH_UP, block_writes};
 use crate::commands::key_merge::KeyStream;
 use crate::commands::pages::Pages;
 use crate::commands::session::Running;
@@ -26,7 +27,9 @@ const BY_ID: usize = 100;
 impl Member<'_> {
     /// Returns once searches find what was copied so far.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+        let state = self.target.folder.state()?;
         let copied = CopiedObjects {
+            catches_up: CATCH_UP.is_in(&state) || block_writes(&state)?.is_some(),
             member: self,
             facts,
             accepted: job.tally_of(self.number).accepted,
@@ -47,6 +50,7 @@ struct CopiedObjects<'a> {
     member: &'a Member<'a>,
     facts: &'a MemberFacts,
     accepted: u64,
+    catches_up: bool,
     keys: OnceCell<Versions>,
 }
 
@@ -137,6 +141,10 @@ impl Writer for CopiedObjects<'_> {
 
     fn is_alone(&self) -> bool {
         self.facts.cut_over_done().is_none() && self.facts.is_switched().is_none()
+    }
+
+    fn catches_up(&self) -> bool {
+        self.catches_up
     }
 
     fn write_again<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {

@@ -45,9 +45,28 @@ fn having<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embe
     values.filter(|(_, value)| value.is_finite()).collect()
 }
 
+/// The misses for those of these objects that are among `keys`, which must be sorted.
+fn misses_of(objects: &[Points], index: &Index, keys: &[Key], is_cut_off: bool) -> Vec<Miss> {
+    let missed = objects
+        .iter()
+        .filter(|it| keys.binary_search(&it.key).is_ok());
+    let miss = |it: &Points| Miss {
+        key: it.key.clone(),
+        index: index.clone(),
+        is_cut_off,
+        updated: it.updated,
+    };
+    missed.map(miss).collect()
+}
+
 impl IndexCheck<'_> {
     /// Adds what is wrong with these objects, which must be sorted.
-    pub(super) async fn examine(&self, keys: &[Key], found: &mut Findings) -> Result<()> {
+    pub(super) async fn examine(
+        &self,
+        keys: &[Key],
+        are_suspects: bool,
+        found: &mut Findings,
+    ) -> Result<()> {
         let expires = self.definition.has_ttl()?;
         for page in pages(keys) {
             let (mut stored, before) =
@@ -59,12 +78,28 @@ impl IndexCheck<'_> {
                 }
                 found.misses.extend(misses);
             }
-            if !expires {
-                found.absent.append(&mut stored.absent);
-            }
             if found.misses.len() > before {
                 found.around.extend_from_slice(page);
             }
+            if expires {
+                continue;
+            }
+            let mut suspects = if are_suspects {
+                page.iter().cloned().collect()
+            } else {
+                Box::pin(self.outside_of_small_graphs(page)).await?
+            };
+            for key in found.misses[before..]
+                .iter()
+                .map(|it| &it.key)
+                .chain(&stored.absent)
+            {
+                suspects.remove(key);
+            }
+            found
+                .misses
+                .extend(Box::pin(self.cut_off(suspects, &self.exact_graphs())).await?);
+            found.absent.append(&mut stored.absent);
         }
         Ok(())
     }
@@ -138,18 +173,10 @@ impl IndexCheck<'_> {
         } else {
             lacked.push((Index::Ids, hidden));
         }
-        let mut misses = Vec::new();
-        for (index, keys) in lacked {
-            let missed = objects
-                .iter()
-                .filter(|it| keys.binary_search(&it.key).is_ok());
-            misses.extend(missed.map(|it| Miss {
-                key: it.key.clone(),
-                index: index.clone(),
-                updated: it.updated,
-            }));
-        }
-        Ok(misses)
+        Ok(lacked
+            .iter()
+            .flat_map(|(index, keys)| misses_of(objects, index, keys, false))
+            .collect())
     }
 
     /// Those of these objects that a search for their own value does not find.
@@ -169,23 +196,31 @@ impl IndexCheck<'_> {
         Ok(missed.map(|((it, _), _)| it.key.clone()).collect())
     }
 
-    /// Those of these objects, which must be sorted, that a graph has and does not lead to. A crash of the server leaves
-    /// a few beside the ones that it loses. A healthy graph may have some, too.
+    /// Those of these objects, which must be sorted, that a graph does not lead to. A healthy quantized one may have some.
     pub async fn unreachable(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let graphs = self.indexes.vectors.iter().filter(|it| it.is_metric_graph);
         let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
         let mut found = BTreeSet::new();
-        for page in pages(if graphs.is_empty() { &[] } else { keys }) {
-            let mut stored = self.read(page.iter().cloned().collect())?;
-            while let Some(objects) = stored.next().await? {
-                for node in self.client.searchers(&self.name) {
-                    for index in &graphs {
-                        found.extend(self.not_found_alone(node, index, &objects, false).await?);
-                    }
+        for page in pages(keys) {
+            let misses = Box::pin(self.cut_off(page.iter().cloned().collect(), &graphs)).await?;
+            found.extend(misses.into_iter().map(|it| it.key));
+        }
+        Ok(Vec::from_iter(found))
+    }
+
+    /// Those of these objects of one tenant that one of these graphs does not lead to.
+    async fn cut_off(&self, mut keys: BTreeSet<Key>, graphs: &[Index]) -> Result<BTreeSet<Miss>> {
+        keys.retain(|_| !graphs.is_empty());
+        let (mut stored, mut misses) = (self.read(keys)?, BTreeSet::new());
+        while let Some(objects) = stored.next().await? {
+            for node in self.client.searchers(&self.name) {
+                for index in graphs {
+                    let keys = self.not_found_alone(node, index, &objects, false).await?;
+                    misses.extend(misses_of(&objects, index, &keys, true));
                 }
             }
         }
-        Ok(Vec::from_iter(found))
+        Ok(misses)
     }
 
     /// Reads these objects of one tenant.

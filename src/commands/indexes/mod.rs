@@ -4,11 +4,12 @@
 //! does not depend on their number. Every request is retried on its own.
 
 mod examine;
+mod graph;
 mod interrupted;
 mod queue;
 mod searches;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use crate::commands::key_merge::KeyStream;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Event;
-use crate::model::{CollectionName, Definition, Key, Tenant};
+use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::retry::Policy;
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
@@ -27,6 +28,8 @@ pub(super) use interrupted::{has_nudges, mender_of, put_back, warn_of_holes};
 
 /// The maximum number of ids in one search.
 const PAGE: usize = 1_000;
+/// The server's default limit for the results of a search.
+const MAX_RESULTS: usize = 10_000;
 /// The number of keys that are sorted into pages together.
 const SORTED: usize = 4 * PAGE;
 /// A portion ends once it has this many findings.
@@ -34,13 +37,15 @@ const PORTION: usize = 10_000;
 /// The number of small requests at the same time.
 const AT_ONCE: usize = 8;
 /// How often an object is mended before it is reported.
-const MAX_MENDS: usize = 3;
+pub(super) const MAX_MENDS: usize = 3;
 
 /// A stored object that an index lacks.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Miss {
     pub key: Key,
     pub index: Index,
+    /// True if the index has the object, and its graph does not lead to it.
+    pub is_cut_off: bool,
     /// The update time of the object, in Unix milliseconds by the server's clock.
     updated: i64,
 }
@@ -93,6 +98,8 @@ pub(super) struct IndexCheck<'a> {
     limit: AtomicUsize,
     /// For each index, a vector that fits it in the tenant that was examined last.
     probes: Mutex<BTreeMap<Index, (Tenant, Embedding)>>,
+    /// What the small graphs of that tenant lead to.
+    reached: Mutex<Option<(Tenant, Vec<HashSet<ObjectId>>)>>,
     /// The addresses that cannot search an index.
     given_up: Mutex<BTreeSet<(String, Index)>>,
     gaps: Mutex<Gaps>,
@@ -106,7 +113,8 @@ impl<'a> IndexCheck<'a> {
             policy: session.context().policy.apart(),
             name: definition.name()?,
             indexes: Indexes::of(&definition)?,
-            limit: AtomicUsize::new(PAGE),
+            limit: AtomicUsize::new(MAX_RESULTS),
+            reached: Mutex::default(),
             probes: Mutex::default(),
             given_up: Mutex::default(),
             gaps: Mutex::default(),
@@ -149,7 +157,7 @@ impl<'a> IndexCheck<'a> {
     /// Examines the next keys, which may come in any order, until it has a portion of findings. `None` at their end.
     pub async fn next(&self, keys: &mut impl KeyStream<Error = Error>) -> Result<Option<Findings>> {
         let mut found = Findings::default();
-        while found.around.len() + found.absent.len() < PORTION {
+        while found.around.len().max(found.misses.len()) + found.absent.len() < PORTION {
             let mut some = BTreeSet::new();
             while some.len() < SORTED
                 && let Some((key, _)) = keys.next().await?
@@ -166,7 +174,8 @@ impl<'a> IndexCheck<'a> {
                     self.name
                 ));
             }
-            self.examine(&Vec::from_iter(some), &mut found).await?;
+            self.examine(&Vec::from_iter(some), false, &mut found)
+                .await?;
             let (objects, total) = (self.checked(), None);
             self.session
                 .reporter
@@ -179,7 +188,7 @@ impl<'a> IndexCheck<'a> {
     pub async fn look_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let (mut found, tenants) = (Findings::default(), keys.iter().map(|it| it.tenant.clone()));
         self.wait_for_queue(&tenants.collect()).await?;
-        Box::pin(self.examine(keys, &mut found)).await?;
+        Box::pin(self.examine(keys, true, &mut found)).await?;
         found.misses.sort();
         Ok(found.misses)
     }

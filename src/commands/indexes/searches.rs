@@ -5,7 +5,7 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
-use crate::commands::indexes::IndexCheck;
+use crate::commands::indexes::{IndexCheck, PAGE};
 use crate::error::{Kind, Reaction, Result};
 use crate::model::{Key, ObjectId};
 use crate::weaviate::{Client, Embedding, Hit, Index, Query};
@@ -18,11 +18,15 @@ const CROWD: usize = 32;
 const FAILURES: u32 = 8;
 
 impl IndexCheck<'_> {
-    fn limit(&self) -> usize {
+    pub(super) fn limit(&self) -> usize {
         self.limit.load(Ordering::Relaxed)
     }
 
-    fn query<'q>(&'q self, key: &'q Key, (index, near): (&'q Index, &'q Embedding)) -> Query<'q> {
+    pub(super) fn query<'q>(
+        &'q self,
+        key: &'q Key,
+        (index, near): (&'q Index, &'q Embedding),
+    ) -> Query<'q> {
         Query {
             collection: &self.name,
             tenant: &key.tenant,
@@ -84,6 +88,7 @@ impl IndexCheck<'_> {
             return Ok(true);
         }
         let many = Query {
+            limit: PAGE as u32,
             with_distances: is_vector,
             ..self.query(key, by)
         };
@@ -113,7 +118,7 @@ impl IndexCheck<'_> {
         let tolerance = 1e-6 * f32::max(own.abs(), 1.0);
         let nearer = others.iter().filter(|it| it.distance <= own + tolerance);
         let twins = nearer.clone().filter(|it| it.distance >= own - tolerance);
-        let is_hidden = twins.count() >= CROWD || nearer.count() >= self.limit();
+        let is_hidden = twins.count() >= CROWD || nearer.count() >= self.limit().min(PAGE);
         if is_hidden {
             self.note(format!(
                 "searches by {} cannot tell for objects that many others are as near to",
@@ -124,7 +129,7 @@ impl IndexCheck<'_> {
     }
 
     /// `None` if this address cannot search the index.
-    async fn search(&self, node: &Client, query: Query<'_>) -> Result<Option<Vec<Hit>>> {
+    pub(super) async fn search(&self, node: &Client, query: Query<'_>) -> Result<Option<Vec<Hit>>> {
         let place = (node.address().to_owned(), query.index.clone());
         let (mut tries, mut failures) = (self.policy.tries("search"), 0);
         loop {

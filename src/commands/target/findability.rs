@@ -22,6 +22,8 @@ pub(super) struct Findability {
     pub mended: u64,
     /// Objects that the server had acknowledged and did not have.
     pub lost: u64,
+    /// Objects that a graph does not lead to however often they are inserted. That is its recall.
+    pub cut_off: u64,
     /// Objects that were in doubt and could only be written again as they are.
     pub unmended: u64,
     /// The vectors for which the job has not waited; 0 if their number is unknown.
@@ -100,6 +102,10 @@ impl Target<'_> {
             verdict = Verdict::Different;
         }
         for (count, what) in [
+            (
+                found.cut_off,
+                "in the vector index, but beyond its recall in searches without a filter",
+            ),
             (
                 found.mended,
                 "indexed again, because searches did not find them",

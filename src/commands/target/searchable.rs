@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::indexes::{Findings, IndexCheck, Miss, keys_of, mender_of};
+use crate::commands::indexes::{Findings, IndexCheck, MAX_MENDS, Miss, keys_of, mender_of};
 use crate::commands::key_merge::{KeyStream, Next};
 use crate::commands::session::Running;
 use crate::commands::session::notes::{REPLACES, RESUMED, SKIPS_INDEX_WAIT};
@@ -30,6 +30,11 @@ pub(in crate::commands) trait Writer: Sync {
     /// False once applications may use the collection, although no alias leads to it.
     fn is_alone(&self) -> bool {
         true
+    }
+
+    /// True if the job's own passes copy what the target lacks. Its keys then include deleted and refused objects.
+    fn catches_up(&self) -> bool {
+        false
     }
 
     /// Called before these objects, which are sorted, get new update times.
@@ -248,6 +253,7 @@ impl IndexStage<'_> {
             if target.needs_check()? {
                 is_changed = Box::pin(self.check_all(tenants)).await?;
             }
+            is_changed |= Box::pin(self.reconnect(tenants)).await?;
             if self.recent.is_none() && self.check.needs_training() && self.is_unused().await? {
                 is_changed |= Box::pin(self.check.train(tenants)).await?;
             }
@@ -289,11 +295,30 @@ impl IndexStage<'_> {
         Ok(is_changed)
     }
 
+    /// Mends the objects that their repetition has left cut off in a graph. True if there were any.
+    async fn reconnect(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let (check, mender, mut is_changed) = (&self.check, &self.target.indexing.mender, false);
+        let mut keys = mender.indexed_again(tenants);
+        for _ in 0..MAX_MENDS {
+            keys = check.unreachable(&keys).await?;
+            if keys.is_empty() {
+                break;
+            }
+            self.writer.before_mending(&keys).await?;
+            check.index_again(mender, &keys).await?;
+            check.wait_for_queue(tenants).await?;
+            is_changed = true;
+        }
+        mender.forget_indexed_again(tenants);
+        Ok(is_changed)
+    }
+
     async fn mend(&mut self, found: Findings) -> Result<()> {
         let (target, check, mender) = (self.target, &self.check, &self.target.indexing.mender);
         let policy = target.session.context().policy;
         let mut misses = check.confirm(found.misses, Duration::ZERO).await?;
         let (missed, mut lost) = (keys_of(&misses), found.absent);
+        lost.retain(|_| !self.writer.catches_up());
         policy
             .run("check the collection", || target.guard.check())
             .await?;
@@ -310,6 +335,7 @@ impl IndexStage<'_> {
             check.index_again(mender, &around).await?;
             misses = check.mend(mender, misses).await?;
         }
+        let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
         if is_open && !target.rules.merge && self.is_unused().await? {
             self.result.lost += lost.len() as u64;
@@ -317,7 +343,12 @@ impl IndexStage<'_> {
             lost.sort();
             misses = self.write_again(&lost, &misses).await?;
         }
-        self.result.mended += missed.len().saturating_sub(keys_of(&misses).len()) as u64;
+        cut_off.extend(misses.extract_if(.., |it| it.is_cut_off));
+        let cut_off = keys_of(&cut_off).len();
+        self.result.cut_off += cut_off as u64;
+        self.result.mended += missed
+            .len()
+            .saturating_sub(keys_of(&misses).len() + cut_off) as u64;
         self.result.unfindable.add(&misses);
         Ok(())
     }

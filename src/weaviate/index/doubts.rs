@@ -18,6 +18,8 @@ pub(crate) struct Doubts {
     /// A write of these has begun and is not known to have ended.
     pub(super) unfinished: BTreeSet<Key>,
     nudges: BTreeMap<Key, (Nudge, Progress)>,
+    /// The first objects that were indexed again. That can leave them cut off in a young graph.
+    pub(super) indexed_again: BTreeSet<Key>,
     /// The number of objects that were in doubt and could only be written again as they are.
     pub(super) unmended: u64,
 }
@@ -80,6 +82,9 @@ impl Doubts {
         let Some((nudge, progress)) = self.nudges.remove(key) else {
             return false;
         };
+        if self.indexed_again.len() < MAX_UNDONE {
+            self.indexed_again.insert(key.clone());
+        }
         if progress != Progress::Sent && self.nudges.len() < MAX_UNDONE {
             self.nudges.insert(key.clone(), (nudge, Progress::Undone));
         }

@@ -45,6 +45,8 @@ pub(crate) struct VectorIndex {
     pub looks_up_below: Option<u64>,
     /// True for a graph in which a vector is its own nearest neighbour.
     pub is_metric_graph: bool,
+    /// True if quantized vectors or few connections keep even a healthy graph from leading to every object.
+    pub is_lossy: bool,
     /// True if it has a quantizer that learns from the vectors.
     pub needs_training: bool,
 }
@@ -64,6 +66,10 @@ impl VectorIndex {
             distance: distance.to_owned(),
             looks_up_below: looks_up.then_some(cutoff.unwrap_or(FLAT_SEARCH_CUTOFF)),
             is_metric_graph: is_graph && !is_on(multi) && distance != "dot",
+            is_lossy: ["pq", "sq", "bq", "rq"]
+                .iter()
+                .any(|it| is_on(&graph[it]) || is_on(&settings["flat"][it]))
+                || graph["maxConnections"].as_u64().is_some_and(|it| it < 16),
             needs_training: kind == "hnsw" && (is_on(&graph["pq"]) || is_on(&graph["sq"])),
         }
     }

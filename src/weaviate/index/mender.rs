@@ -3,7 +3,7 @@
 //! An object is never absent, and only its update time changes. A nudge is recorded before it is sent. Both writes
 //! follow a read, so that a vector which an application has written in the meantime stays.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use reqwest::{Method, StatusCode};
 use serde::Serialize;
 
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::model::{CollectionName, Definition, Key};
+use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
@@ -136,6 +136,21 @@ impl Mender {
     /// The objects that interrupted writes have left for [`Mender::resolve`], sorted.
     pub fn doubted(&self) -> Vec<Key> {
         Vec::from_iter(self.doubts.lock().keys())
+    }
+
+    /// The first objects of these tenants that were indexed again, sorted.
+    pub fn indexed_again(&self, tenants: &BTreeSet<Tenant>) -> Vec<Key> {
+        let doubts = self.doubts.lock();
+        let keys = doubts.indexed_again.iter();
+        keys.filter(|key| tenants.contains(&key.tenant))
+            .cloned()
+            .collect()
+    }
+
+    /// Forgets them, once they are checked.
+    pub fn forget_indexed_again(&self, tenants: &BTreeSet<Tenant>) {
+        let keys = &mut self.doubts.lock().indexed_again;
+        keys.retain(|key| !tenants.contains(&key.tenant));
     }
 
     /// Ends the doubts about these objects.
