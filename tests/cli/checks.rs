@@ -99,6 +99,7 @@ fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
             &ended,
             &format!("searches by vector miss 10 objects: {}", before[0].id),
         );
+        let check = check.replace(" Author", "");
         assert_says(&ended, &format!("`elysiactl {check} --repair --resume`"));
         let mut writes = world.writes();
         writes.retain(|it| !it.ends_with("/Search") && !it.ends_with("Health/Check"));

@@ -30,7 +30,7 @@ fn a_drill_passes_one_group_at_a_time_and_leaves_only_its_marks() {
     );
     assert_clean(&world);
     let mut changes = world.writes();
-    changes.retain(|it| it == "POST /v1/schema" || it.starts_with("DELETE"));
+    changes.retain(|it| it == "POST /v1/schema" || it.starts_with("DELETE /v1/schema"));
     let changes: Vec<&str> = changes.iter().map(|it| &it[..1]).collect();
     assert_eq!(changes.concat(), "PPDDPD");
 

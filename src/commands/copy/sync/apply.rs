@@ -165,7 +165,8 @@ impl<'a> Follower<'a> {
     async fn make_searchable(&self, window: &Window) -> Result<()> {
         let (target, standby) = (&self.member.target, &self.standby);
         let tenants = standby.tenants_in(window, |tenant, _| self.scan.tenants.contains(tenant));
-        if tenants.is_empty() {
+        let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
+        if tenants.is_empty() || !has_written && !target.doubts_earlier_writes()? {
             return Ok(());
         }
         let keys = if target.doubts_earlier_writes()? {
