@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::commands::driver::{Earlier, Fate};
 use crate::commands::identity::{
-    Continue, Doubt, Marks, Same, ask, is_vouched_at_home, may_continue, record_move, refused,
-    unfinished_writers,
+    Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_at_home, may_continue,
+    record_move, refused, unfinished_writers,
 };
 use crate::commands::obligations;
 use crate::commands::session::Session;
@@ -17,7 +17,7 @@ use crate::commands::target::{Created, Rules, check_merge};
 use crate::commands::tenants::record::TenantRecord;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Job, JobId, Tally};
+use crate::job::{Job, JobId, JobKind, Tally};
 use crate::journal::State;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
@@ -206,7 +206,14 @@ impl Existing<'_> {
             }
         };
         let policy = session.context().policy;
-        let same = ask(&policy, client, name, &marks).await?;
+        let is_claimed = Created::claim(&folder.obligations()?, name).is_some();
+        // After its count, a restore may itself have deactivated the tenants of all witnesses.
+        let is_restore = state.spec.identity.kind == JobKind::Restore;
+        let same = if is_restore && is_claimed && marks.left.is_some() && !session.is_dry_run {
+            ask_activating(&policy, client, name, &marks, folder).await?
+        } else {
+            ask(&policy, client, name, &marks).await?
+        };
         let has_committed = match &same {
             // The objects of other shares are there, too. The count at the end shows that all have met one collection.
             Same::Unknown(Doubt::NoMarks(_)) if PLANNED.is_in(state) => return Ok(Fate::Continues),
@@ -220,7 +227,6 @@ impl Existing<'_> {
             marks.witnesses.clear();
             return marks.save(folder).map(|()| Fate::Continues);
         }
-        let is_claimed = Created::claim(&folder.obligations()?, name).is_some();
         // A restart would have to delete the collection, which is not the job's.
         if let (Same::No(why), true) = (&same, is_claimed) {
             return Err(refused(state, why).with_hint(cancel_hint(state)));
