@@ -178,19 +178,21 @@ fn a_server_that_changes_an_object_fails_the_drill() {
 fn the_time_includes_the_wait_for_the_vector_index() {
     let source = library(2);
     let (world, drill) = spare(&source);
+    let shards = json!([{"name": "warm", "vectorQueueLength": 2}]);
     let indexing = Fault::Status {
         status: 200,
         retry_after: None,
-        body: json!([{"name": "warm", "status": "INDEXING"}]).to_string(),
+        body: json!({"nodes": [{"name": "node1", "shards": shards}]}).to_string(),
     };
     let sandbox = &world.sandbox;
     let planned = world.run(&format!("{drill} Shop --dry-run --json")).with(0);
     let name = lines(&planned, "plan")[0]["scratch_collections"][0].clone();
-    let path = format!("/v1/schema/{}/shards", name.as_str().unwrap());
-    let rule = Rule::new("GET", &path, When::Nth(1..=4), indexing);
+    let path = format!("/v1/nodes/{}", name.as_str().unwrap());
+    // The pauses between so many questions add up to more than a second.
+    let rule = Rule::new("GET", &path, When::Nth(1..=16), indexing);
     let rule = sandbox.faults().add(rule);
     let ended = world.run(&format!("{drill} Shop --json")).with(0);
-    assert_eq!(sandbox.faults().struck(rule), 4);
+    assert_eq!(sandbox.faults().struck(rule), 16);
     let took = lines(&ended, "drill")[0]["restore_seconds"].as_f64();
     assert!(Duration::from_secs_f64(took.unwrap()) >= Duration::from_secs(1));
 }

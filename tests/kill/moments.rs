@@ -246,17 +246,17 @@ fn a_job_that_is_killed_repeatedly_finishes_in_the_end() {
     let mut clear = Case::clear("--method by-id --workers 2");
     clear.words = clear.words.replace("--batch-size 40", "--batch-size 10");
     // A run that is killed at this request has committed something, unless nothing was left to do. A clear first asks for
-    // the update times of the objects of its last batches, one by one.
-    for (case, request) in [
-        (Case::backup("--workers 2"), 20),
-        (Case::restore(&archive, 2), 20),
-        (clear, 60),
+    // the update times of the objects of its last batches, one by one. The last stage of a restore must run in one piece.
+    for (case, request, kind) in [
+        (Case::backup("--workers 2"), 20, ANY),
+        (Case::restore(&archive, 2), 9, ("POST", "/v1/batch/objects")),
+        (clear, 60, ANY),
     ] {
         let world = World::like(&snapshot);
         let words = format!("{} --resume", case.words);
         let mut kills = 0;
         let ended = loop {
-            let ended = world.run_killed(&words, request, ANY, Moment::After);
+            let ended = world.run_killed(&words, request, kind, Moment::After);
             if ended.signal != Some(9) {
                 break ended.with(0);
             }

@@ -128,7 +128,11 @@ fn after_an_interrupted_comparison_a_restore_is_compared_but_not_written_again()
             "col restore {} --name Copy --batch-size 40 --verify",
             archive.display()
         );
-        let ended = cut_short(&world, cut, &words, READ_BACK);
+        // The check of the indexes reads the collection first.
+        let undisturbed = World::new(Settings::default());
+        undisturbed.run(&words).with(0);
+        let last = undisturbed.sandbox.count(READ_BACK.0, READ_BACK.1) as u64;
+        let ended = cut_short_at(&world, cut, &words, READ_BACK, last);
         let job = world.unfinished().unwrap();
         let kept = "230 of 230 objects in the target collection";
         said(

@@ -223,7 +223,12 @@ async fn objects_refused_over_grpc_and_rest_are_reported_and_the_others_stored()
         let mut expected = [&refused[..], &[ids[249]]].concat();
         expected.sort();
         assert_eq!(found, expected);
-        fixture.assert_equal("Copy", &refused, "with refused objects");
+        let store = fixture.sandbox.store();
+        let mut stored = store.dump("Article");
+        stored.retain(|it| !refused.contains(&it.id));
+        assert!(store.dump("Copy") == stored);
+        // It is among the reported ones.
+        assert_eq!(store.unfindable("Copy"), [(String::new(), ids[249])]);
         fixture.sandbox.stop().await;
     }
 }
