@@ -224,11 +224,13 @@ async fn objects_lost_after_a_restore_are_listed_and_exit_13() {
         }
     });
     let store = fixture.store().clone();
-    // Requests that look at the objects before the first batch are not part of the verification.
-    let stored = taken.clone();
+    // The check of the indexes would write lost objects again. It has ended after these requests, the last one first.
+    let earlier = Mutex::new(vec!["/v1/schema/Copy", "/v1/graphql", "/v1/nodes/Copy"]);
     let lose = move || store.restore(taken.lock().unwrap().as_ref().unwrap());
     let is_read_back = move |request: &RequestInfo| {
-        stored.lock().unwrap().is_some()
+        let mut earlier = earlier.lock().unwrap();
+        earlier.pop_if(|path| request.path.starts_with(*path));
+        earlier.is_empty()
             && request.method == "GET"
             && request.path.starts_with("/v1/objects?")
             && request.path.contains("class=Copy")

@@ -118,7 +118,11 @@ async fn an_object_reported_as_failed_but_stored_is_reported_as_such() {
             .contains("the collection has an object with this id")
     };
     assert!(is_there(sample(5)) && !is_there(sample(6)), "{named:?}");
-    fixture.assert_equal("Copy", &[sample(6)], "stored all the same");
+    let store = fixture.sandbox.store();
+    let mut stored = store.dump("Article");
+    stored.retain(|it| it.id != sample(6));
+    assert!(store.dump("Copy") == stored);
+    assert_eq!(store.unfindable("Copy"), [(String::new(), sample(5))]);
     fixture.sandbox.stop().await;
 }
 
