@@ -241,7 +241,7 @@ async fn a_group_that_moves_has_the_same_result_from_every_moment() {
             }
             let (store, copy) = (sandbox.store(), format!("{name}Copy"));
             assert!(store.dump(&copy) == objects, "{moment}: {copy} differs");
-            support::assert_findable(store, &copy, &moment);
+            support::assert_findable(store, &copy, moment);
             assert_eq!(store.aliases()[&format!("{name}Current")], copy);
             assert!(store.read_only_shards(name).is_empty(), "{moment}");
         }
