@@ -14,7 +14,7 @@ use crate::commands::copy::RepairedStandby;
 use crate::commands::driver::{Driver, Earlier, Fate, NewJob, Operation};
 use crate::commands::facts::learned_by;
 use crate::commands::identity::check_address;
-use crate::commands::indexes::{has_nudges, mender_of, put_back};
+use crate::commands::indexes::{Gaps, MAX_ROUNDS, UNSTABLE, has_nudges, mender_of, put_back};
 use crate::commands::obligations;
 use crate::commands::permissions::{self, Step};
 use crate::commands::question::{Question, Risk};
@@ -255,14 +255,30 @@ impl Verb for Repair<'_> {
     }
 
     async fn run(&self, _: Mend, _: &Job, _: RepairFacts) -> Result<RepairFacts> {
-        let scan = Scan::new(
-            self.session,
-            &self.plan,
-            Some(&self.mending),
-            &|_, _| Ok(()),
-        )?;
-        let scan: Running<'_, CheckReport> = Box::pin(scan.run());
-        let summary = Some(summary_of(&scan.await?));
+        let (mut mended, mut rounds) = (0, 0);
+        // Mending can cut other objects off in a graph, so only a scan that mends nothing counts.
+        let mut report = loop {
+            let scan = Scan::new(
+                self.session,
+                &self.plan,
+                Some(&self.mending),
+                &|_, _| Ok(()),
+            )?;
+            let scan: Running<'_, CheckReport> = Box::pin(scan.run());
+            let report = scan.await?;
+            (mended, rounds) = (mended + report.mended, rounds + 1);
+            if report.mended == 0 || rounds == MAX_ROUNDS {
+                break report;
+            }
+        };
+        if report.mended > 0 {
+            report.add_gaps(Gaps {
+                failures: [UNSTABLE.to_owned()].into(),
+                ..Gaps::default()
+            });
+        }
+        report.mended = mended;
+        let summary = Some(summary_of(&report));
         // A tenant may have been deactivated between the two writes of an object.
         undo(self.session, &self.plan.client, &self.mending.folder).await?;
         Ok(RepairFacts { summary })

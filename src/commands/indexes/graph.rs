@@ -22,6 +22,11 @@ impl IndexCheck<'_> {
         graphs.map(|it| Index::Vector(it.name.clone())).collect()
     }
 
+    /// Called before the same objects are checked again.
+    pub fn forget_graphs(&self) {
+        *self.reached.lock() = None;
+    }
+
     /// The objects of an examined page that a small graph did not lead to when its tenant was first looked at.
     pub(super) async fn outside_of_small_graphs(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let tenant = &page[0].tenant;

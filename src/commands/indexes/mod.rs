@@ -38,6 +38,11 @@ const PORTION: usize = 10_000;
 const AT_ONCE: usize = 8;
 /// How often an object is mended before it is reported.
 pub(super) const MAX_MENDS: usize = 3;
+/// How often all objects are checked if each time some are mended.
+pub(super) const MAX_ROUNDS: usize = 8;
+/// The finding if even the last of these rounds has mended some.
+pub(super) const UNSTABLE: &str =
+    "searches miss other objects after each repair; copy the collection to a new name";
 
 /// A stored object that an index lacks.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

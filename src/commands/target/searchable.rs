@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::indexes::{Findings, IndexCheck, MAX_MENDS, Miss, keys_of, mender_of};
+use crate::commands::indexes::{
+    Findings, IndexCheck, MAX_MENDS, MAX_ROUNDS, Miss, UNSTABLE, keys_of, mender_of,
+};
 use crate::commands::key_merge::{KeyStream, Next};
 use crate::commands::session::Running;
 use crate::commands::session::notes::{REPLACES, RESUMED, SKIPS_INDEX_WAIT};
@@ -243,27 +245,36 @@ impl IndexStage<'_> {
             return Ok(());
         }
         self.check.wait_for_queue(tenants).await?;
-        let (before, retries) = (self.result.unfindable.clone(), || {
-            target.session.policy.progress.retries()
-        });
-        // A crash of the server between a change and its flush may undo the change.
-        for _ in 0..2 {
-            let (retried, mut is_changed) = (retries(), false);
-            self.result.unfindable.clone_from(&before);
+        let (before, progress) = (self.result.clone(), &target.session.policy.progress);
+        let mut may_repeat = true;
+        // Mending can cut other objects off in a graph, so only a round that mends nothing counts.
+        for _ in 0..MAX_ROUNDS {
+            let (retries, mended) = (progress.retries(), self.result.mended);
+            self.result.unfindable.clone_from(&before.unfindable);
+            self.result.cut_off = before.cut_off;
+            self.check.forget_graphs();
+            let mut is_changed = Box::pin(self.reconnect(tenants)).await?;
             if target.needs_check()? {
-                is_changed = Box::pin(self.check_all(tenants)).await?;
+                is_changed |= Box::pin(self.check_all(tenants)).await?;
             }
-            is_changed |= Box::pin(self.reconnect(tenants)).await?;
-            if self.recent.is_none() && self.check.needs_training() && self.is_unused().await? {
+            let is_stable = self.result.mended == mended;
+            if is_stable
+                && self.recent.is_none()
+                && self.check.needs_training()
+                && self.is_unused().await?
+            {
                 is_changed |= Box::pin(self.check.train(tenants)).await?;
             }
             if is_changed {
                 self.check.flush(tenants).await?;
             }
-            if !is_changed || retries() == retried {
-                break;
+            // A crash of the server between a change and its flush may undo the change.
+            let may_be_undone = is_changed && progress.retries() > retries;
+            if is_stable && !(may_be_undone && std::mem::take(&mut may_repeat)) {
+                return Ok(());
             }
         }
+        self.result.gaps.failures.insert(UNSTABLE.to_owned());
         Ok(())
     }
 
