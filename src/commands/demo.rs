@@ -18,6 +18,8 @@ const COLLECTION: &str = "Article";
 const COPY: &str = "ArticleRestored";
 const DIMENSIONS: usize = 64;
 const BATCH: usize = 500;
+/// Each object of a repeated batch costs a search, for which the sandbox compares all vectors.
+const WRITE_BATCH: usize = 100;
 
 /// The request that reads a page.
 const READ: &str = "/weaviate.v1.Weaviate/Search";
@@ -279,7 +281,7 @@ async fn restore_cut_off_killed_and_resumed(
     objects: usize,
     say: &(dyn Fn(&str) + Sync),
 ) -> Result<()> {
-    let (file, batch) = (archive.display().to_string(), BATCH.to_string());
+    let (file, batch) = (archive.display().to_string(), WRITE_BATCH.to_string());
     let words = [
         "col",
         "restore",
@@ -290,7 +292,7 @@ async fn restore_cut_off_killed_and_resumed(
         &batch,
         "--resume",
     ];
-    let batches = objects / BATCH;
+    let batches = objects / WRITE_BATCH;
     let path = STORE;
     let lost = sandbox
         .faults()
@@ -328,7 +330,7 @@ async fn restore_cut_off_killed_and_resumed(
     sandbox.faults().clear();
     stage.succeed(&words).await?;
     let sent = sandbox.count("POST", path);
-    let needed = objects.div_ceil(BATCH);
+    let needed = objects.div_ceil(WRITE_BATCH);
     say(&format!(
         "restore: resumed and complete; {sent} batches were sent in all, {} of them more than once or in smaller pieces",
         sent.saturating_sub(needed)

@@ -126,7 +126,7 @@ fn after_an_interrupted_comparison_a_restore_is_compared_but_not_written_again()
         let archive = world.run("col backup Article -o out").with(0).path();
         let words = format!(
             "col restore {} --name Copy --batch-size 40 --verify",
-            archive.display()
+            world.path().join(archive).display()
         );
         // The check of the indexes reads the collection first.
         let undisturbed = World::new(Settings::default());
