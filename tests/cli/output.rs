@@ -136,6 +136,11 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     ] {
         ends.push(world.run(&format!("{words} --json")));
     }
+    world.store().unindex("Article", "", &[id], None);
+    world
+        .store()
+        .advance_clock(std::time::Duration::from_mins(10));
+    ends.push(world.run("col check Article --json").with(13));
     let sandbox = world.start("sandbox --port 0 --json");
     sandbox.prints();
     sandbox.signal(rustix::process::Signal::TERM);
