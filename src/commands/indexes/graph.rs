@@ -51,7 +51,8 @@ impl IndexCheck<'_> {
             };
             for node in self.client.searchers(&self.name) {
                 let hits = self.search(node, self.query(key, (&index, &probe))).await?;
-                let whole = hits.filter(|hits| hits.len() < self.limit());
+                // A full answer lacks the objects that applications have changed during the search.
+                let whole = hits.filter(|hits| hits.len() < self.limit() / 10 * 9);
                 all.extend(whole.map(|hits| hits.iter().map(|it| it.id).collect()));
             }
         }
