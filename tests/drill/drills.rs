@@ -188,7 +188,7 @@ fn the_time_includes_the_wait_for_the_vector_index() {
     let planned = world.run(&format!("{drill} Shop --dry-run --json")).with(0);
     let name = lines(&planned, "plan")[0]["scratch_collections"][0].clone();
     let path = format!("/v1/nodes/{}", name.as_str().unwrap());
-    // The pauses between so many questions add up to more than a second.
+    // The pauses between these questions add up to more than a second.
     let rule = Rule::new("GET", &path, When::Nth(1..=16), indexing);
     let rule = sandbox.faults().add(rule);
     let ended = world.run(&format!("{drill} Shop --json")).with(0);

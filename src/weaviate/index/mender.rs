@@ -167,7 +167,7 @@ impl Mender {
     /// refuses it. Ignores missing objects. After an error, the call must be repeated.
     pub async fn mend(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let (mut open, mut stuck, mut idle) = (keys.to_vec(), Vec::new(), 0);
-        // On a bad link some of so many requests always fail, so this continues while any object gets through.
+        // On a bad link some requests of each round fail, so this continues while any object gets through.
         while !open.is_empty() {
             let mut failed = Box::pin(self.mend_once(&open, &mut stuck)).await?;
             idle = if failed.len() < open.len() {
