@@ -24,14 +24,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use crate::archive::{Format, Reading};
-use crate::commands::question::Confirm;
-pub use crate::commands::question::{Question, Risk};
 pub use crate::commands::request::Differential;
 pub use crate::commands::request::{
     BackupOptions, ClearOptions, CopyOptions, Limits, Request, RestoreOptions,
 };
 pub use crate::commands::run::Outcomes;
 use crate::commands::run::{Caller, NamedBy};
+use crate::commands::session::question::Confirm;
+pub use crate::commands::session::question::{Question, Risk};
 pub use crate::commands::{
     BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Inactive, Labels, Outcome, Reshape,
     Subset, Unfinished,

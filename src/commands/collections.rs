@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use super::session::Session;
 use crate::archive::Archive;
-use crate::commands::lookup;
-use crate::commands::obligations::definition;
-use crate::commands::permissions;
+use crate::commands::live::lookup;
+use crate::commands::live::obligations::definition;
+use crate::commands::live::permissions;
+use crate::commands::receiver::bad_reference;
 use crate::commands::restore::drill::is_scratch;
-use crate::commands::target::bad_reference;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::model::{CollectionName, Definition, PropertyType, Tenant};

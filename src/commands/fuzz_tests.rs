@@ -1,7 +1,7 @@
 //! Fuzzes schema patches, definitions, and what jobs record.
 
 use super::Reshape;
-use super::identity::Marks;
+use super::live::identity::Marks;
 use super::request::{
     BackupOptions, ClearOptions, CopyOptions, Limits, Request, RestoreOptions, Work,
 };
@@ -16,7 +16,7 @@ const PATCH: &str =
 /// Parses the input as a definition, and as a patch for a known definition.
 fn reshape(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input).into_owned();
-    let _ = crate::commands::obligations::definition::definition_in(&text);
+    let _ = crate::commands::live::obligations::definition::definition_in(&text);
     for definition in Definition::all_in(&text).unwrap_or_default() {
         let _ = (definition.translated(), definition.check_type_lists());
     }

@@ -1,87 +1,69 @@
 //! The verbs. Each job is an operation that makes a plan, creates source and sink, and runs the engine.
 //!
 //! `request` holds what the user has asked for, `run` carries it out, and `driver` is the life cycle of each job in it.
-//! `recorded` finds the request again for a resume. `released` keeps programs and jobs of earlier releases working.
+//!
+//! A room imports only from the rooms before it: `session`, `listing`, `live`, `earlier`, `inventory`, `compare`,
+//! `receiver`, `request`, `access`, `driver`, the verbs, and `run`.
 
 mod access;
-mod assurance;
 mod backup;
-mod backups;
 mod check;
-mod checkpoint;
 mod clear;
 mod collections;
+mod compare;
 mod copy;
 mod demo;
-mod diff;
 mod driver;
-mod facts;
+mod earlier;
 #[cfg(test)]
 mod fuzz_tests;
-mod health;
-mod identity;
-mod indexes;
-mod jobs;
-mod key_merge;
-mod lookup;
-mod obligations;
-mod pages;
-mod partitioned;
-mod permissions;
-pub mod pipes;
-pub(crate) mod question;
-mod reconcile;
-mod recorded;
+mod inventory;
+mod listing;
+mod live;
+mod receiver;
 mod released;
 pub(crate) mod request;
 mod restore;
 pub(crate) mod run;
-mod server;
-mod session;
-mod source;
-mod subset;
-mod target;
-mod tenants;
-mod verify;
-mod versions;
+pub(crate) mod session;
 
 pub(crate) use access::AccessDifferences;
 pub use backup::{kept_after, put_beside_archive};
-pub(crate) use backups::{
-    ArchiveChoice, Baseline, CheckedCollection, ChosenArchives, ListedRun, Remains, RestorePoint,
-    SAME_COMMAND, Shrinkage, check_collections, choose_archives, list_drills, list_runs, minute,
-    plan_retirement, quoted, replace_archives, warn_of_shrinkage,
-};
-pub use backups::{
-    Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
-    Verdict, check_fresh, find_archives, find_exactly, latest_archives, list_archives, plan_prune,
-    prune, show_archive,
-};
-pub(crate) use backups::{details_at, outline_at, rekey};
 pub(crate) use check::{CheckReport, check_indexes};
-pub(crate) use checkpoint::fetch;
 pub use clear::ClearPlan;
 pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise};
 pub use collections::{
     CollectionRow, add_referenced, create_collection, definitions, definitions_in,
     list_collections, show_collection,
 };
-pub use demo::demo;
-pub use diff::{
+pub use compare::diff::{
     Change, Comparison, Counts, DiffRequest, Difference, End, EndTally, MAX_LISTED_PARTS, diff,
     verify_live,
 };
-pub(crate) use diff::{diff_clusters, verify_cluster};
-pub use health::health;
-pub use identity::as_source as state_at_source;
-pub(crate) use jobs::{
-    Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
+pub(crate) use compare::diff::{diff_clusters, verify_cluster};
+pub use compare::verify::archive::{reseal, salvage, verify};
+pub use demo::demo;
+pub(crate) use driver::checkpoint::fetch;
+pub(crate) use driver::partitioned::{
+    add_up_shares, delete_empty_logs, log_of_whole, logs_of_wholes,
 };
-pub use jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
-pub use lookup::hint_for;
-pub(crate) use lookup::{absolute, sort_by_path};
-pub(crate) use partitioned::{add_up_shares, delete_empty_logs, log_of_whole, logs_of_wholes};
-pub(crate) use recorded::{Endpoint, Recorded};
+pub(crate) use inventory::{
+    ArchiveChoice, Baseline, CheckedCollection, ChosenArchives, ListedRun, Remains, RestorePoint,
+    SAME_COMMAND, Shrinkage, check_collections, choose_archives, list_drills, list_runs, minute,
+    plan_retirement, quoted, replace_archives, warn_of_shrinkage,
+};
+pub use inventory::{
+    Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
+    Verdict, check_fresh, find_archives, find_exactly, latest_archives, list_archives, plan_prune,
+    prune, show_archive,
+};
+pub(crate) use inventory::{details_at, outline_at, rekey};
+pub use live::health::health;
+pub use live::identity::as_source as state_at_source;
+pub use live::lookup::hint_for;
+pub(crate) use live::lookup::{absolute, sort_by_path};
+pub use live::source::Inactive;
+pub use receiver::Reshape;
 pub use released::{
     BackupRequest, ClearRequest, CopyAnswer, CopyRequest, RestoreRequest, backup, backup_into,
     cancel_copy, cancel_job, clear, copy, copy_group, copy_questions, flat_questions,
@@ -92,10 +74,13 @@ pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels,
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::drill::{DrillResult, drill_groups};
 pub(crate) use restore::{has_waiting_restore, remedy_for_unreadable, use_other_archives};
-pub(crate) use server::{Server, Servers};
+pub(crate) use run::jobs::{
+    Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
+};
+pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
+pub(crate) use run::recorded::{Endpoint, Recorded};
+pub use session::pipes;
+pub(crate) use session::server::{Server, Servers};
+pub use session::subset::Subset;
 pub use session::{FIRST_LOOK, Outcome, Session, Unfinished};
 pub(crate) use session::{Running, apart};
-pub use source::Inactive;
-pub use subset::Subset;
-pub use target::Reshape;
-pub use verify::archive::{reseal, salvage, verify};

@@ -9,10 +9,10 @@ mod transfer;
 mod verb;
 
 use crate::archive::Archive;
-use crate::commands::diff::{Comparison, DiffRequest, Difference, End};
-use crate::commands::lookup;
-use crate::commands::server::Server;
+use crate::commands::compare::diff::{Comparison, DiffRequest, Difference, End};
+use crate::commands::live::lookup;
 use crate::commands::session::Session;
+use crate::commands::session::server::Server;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;

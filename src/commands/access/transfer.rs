@@ -13,7 +13,7 @@ use crate::archive::Archive;
 use crate::commands::access::key_file::KeyFile;
 use crate::commands::access::{of_server, of_source, stored};
 use crate::commands::request::{AccessOptions, Request, Work};
-use crate::commands::server::{Server, Servers};
+use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{Outcome, Running, Session, is_forbidden, is_refusal};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};

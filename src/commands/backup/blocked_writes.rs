@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::assurance::check_provable;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::{BackupOptions, BlockedUntil};
-use crate::commands::obligations;
-use crate::commands::obligations::blocked_writes::WriteBlock;
+use crate::commands::live::assurance::check_provable;
+use crate::commands::live::obligations;
+use crate::commands::live::obligations::blocked_writes::WriteBlock;
+use crate::commands::live::source::SourceState;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
-use crate::commands::source::SourceState;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::journal::{JobFolder, Note, State};

@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::archive::Entries;
 use crate::commands::backup::job::Backup;
-use crate::commands::diff::{Change, SinceBackup};
-use crate::commands::key_merge::{KeyMerge, Pair};
-use crate::commands::verify::stage::Verification;
+use crate::commands::compare::diff::{Change, SinceBackup};
+use crate::commands::compare::verify::stage::Verification;
+use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::format::{Digest, Shape};

@@ -5,17 +5,17 @@ use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
 use crate::commands::backup::discard::DISCARDED;
 use crate::commands::backup::lineage::{Lineage, open_base};
 use crate::commands::backup::{BackupOperation, LACKING, lease};
-use crate::commands::driver::{Earlier, Fate};
-use crate::commands::identity::{
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::identity::{
     Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_at_home, is_vouched_for,
     may_continue, record_move,
 };
-use crate::commands::obligations;
-use crate::commands::obligations::blocked_writes::must_end;
+use crate::commands::live::obligations;
+use crate::commands::live::obligations::blocked_writes::must_end;
+use crate::commands::live::source::Inactive;
 use crate::commands::session::is_published;
 use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, age};
 use crate::commands::session::shares::PLANNED;
-use crate::commands::source::Inactive;
 use crate::count::counted;
 use crate::error::Result;
 use crate::journal::State;

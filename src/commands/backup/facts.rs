@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::facts::learned_by;
-use crate::commands::reconcile::Census;
-use crate::commands::verify::stage::Verification;
+use crate::commands::compare::verify::stage::Verification;
+use crate::commands::listing::reconcile::Census;
+use crate::commands::session::facts::learned_by;
 use crate::engine;
 use crate::error::Result;
 use crate::model::Definition;

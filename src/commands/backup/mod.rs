@@ -27,17 +27,18 @@ use std::num::NonZeroU32;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use super::backups::reading::ArchivesInUse;
-use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
-use super::identity::{Guard, check_address, warn_of_unfinished_writers};
-use super::lookup::{self, LiveCollection};
+use super::compare::verify::stage;
+use super::driver::{Driver, NewJob, Operation};
+use super::earlier::{Earlier, Fate};
+use super::inventory::reading::ArchivesInUse;
+use super::live::identity::{Guard, check_address, warn_of_unfinished_writers};
+use super::live::lookup::{self, LiveCollection};
+use super::live::source::{Reads, SourceState};
 use super::request::{BackupOptions, BlockedUntil, Work};
-use super::server::Server;
 use super::session::notes::{ARCHIVE, RESUMED, SERVER_TIME};
+use super::session::server::Server;
 use super::session::shares::{Part, SHARE};
 use super::session::{Claimed, Outcome, Running, Session, Unfinished, is_published};
-use super::source::{Reads, SourceState};
-use super::verify::stage;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Identity};
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
@@ -256,7 +257,7 @@ impl Operation for BackupOperation<'_> {
         blocked_writes::describe(session, request, (client, &found.version), seen, &mut plan)
             .await?;
         let (name, fate) = (&request.collection, "named in the archive");
-        super::source::describe_aliases(session, client, name, fate, &mut plan).await?;
+        super::live::source::describe_aliases(session, client, name, fate, &mut plan).await?;
         let stored = differential::preview(self, planned, &mut plan).await?;
         let sampled = (stored.or(selected), selection.of_each_object());
         describe_size(session, request, (client, seen), sampled, &mut plan).await;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use crate::archive::ArchiveSink;
 use crate::commands::backup::BackupOptions;
-use crate::commands::lookup;
-use crate::commands::lookup::LiveCollection;
+use crate::commands::live::lookup;
+use crate::commands::live::lookup::LiveCollection;
+use crate::commands::live::source::{Inactive, SourceState};
 use crate::commands::session::Session;
 use crate::commands::session::estimate;
 use crate::commands::session::estimate::{Cost, Spelling};
-use crate::commands::source::{Inactive, SourceState};
 use crate::count::grouped;
 use crate::error::{Kind, Result};
 use crate::event::Plan;

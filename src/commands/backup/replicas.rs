@@ -2,10 +2,10 @@
 //! records whether its read is proven.
 
 use crate::archive::Assurance;
-use crate::commands::assurance::{Record, list_until_settled};
 use crate::commands::backup::job::Backup;
-use crate::commands::obligations::blocked_writes::is_block;
-use crate::commands::reconcile;
+use crate::commands::listing::reconcile;
+use crate::commands::live::assurance::{Record, list_until_settled};
+use crate::commands::live::obligations::blocked_writes::is_block;
 use crate::error::Result;
 use crate::job::Verdict;
 use crate::journal::Note;

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::archive::{ArchiveSink, Batch, Ending, Header, StreamedDocument, Trailer};
 use crate::commands::backup::blocked_writes::watch::Watch;
-use crate::commands::pipes::Delivery;
+use crate::commands::session::pipes::Delivery;
 use crate::error::Result;
 use crate::format::Codec;
 use crate::job::{Lane, Receipt};

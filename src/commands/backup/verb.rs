@@ -4,8 +4,8 @@ use crate::commands::backup::completeness::{notes, unlisted_aliases, unlisted_ob
 use crate::commands::backup::facts::{BackupFacts, Stage};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::stream::StreamSink;
-use crate::commands::identity::replicas;
-use crate::commands::verify::stage;
+use crate::commands::compare::verify::stage;
+use crate::commands::live::identity::replicas;
 use crate::count::counted;
 use crate::engine::{Ends, Verb};
 use crate::error::Result;

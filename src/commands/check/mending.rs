@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::copy::RepairedStandby;
-use crate::commands::indexes::{IndexCheck, Miss, keys_of};
+use crate::commands::live::indexes::{IndexCheck, Miss, keys_of};
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::{Key, Tenant};

@@ -7,9 +7,9 @@ mod repair;
 mod report;
 mod scan;
 
-use crate::commands::identity::warn_of_unfinished_writers;
+use crate::commands::live::identity::warn_of_unfinished_writers;
 use crate::commands::request::CheckOptions;
-use crate::commands::server::Server;
+use crate::commands::session::server::Server;
 use crate::commands::session::{Running, Session};
 use crate::error::Result;
 use crate::weaviate::Role;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::commands::indexes::{Gaps, Miss, keys_of};
+use crate::commands::live::indexes::{Gaps, Miss, keys_of};
 use crate::count::{counted, some_of};
 use crate::job::Verdict;
 use crate::model::Tenant;

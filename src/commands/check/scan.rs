@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use crate::commands::check::mending::Mending;
 use crate::commands::check::report::CheckReport;
-use crate::commands::indexes::{IndexCheck, keys_of};
-use crate::commands::reconcile::InOrder;
+use crate::commands::listing::reconcile::InOrder;
+use crate::commands::live::indexes::{IndexCheck, keys_of};
+use crate::commands::live::source::Inactive;
+use crate::commands::live::{lookup, obligations};
 use crate::commands::request::CheckOptions;
 use crate::commands::session::Session;
-use crate::commands::source::Inactive;
-use crate::commands::{lookup, obligations};
 use crate::error::{Kind, Result};
 use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, Tenant};

@@ -1,7 +1,7 @@
 //! Identifies the collection of an unfinished clear.
 
 use crate::commands::clear::{ClearInactive, ClearOptions};
-use crate::commands::identity::{Marks, Same, ask, ask_activating};
+use crate::commands::live::identity::{Marks, Same, ask, ask_activating};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::archive::Archive;
-use crate::commands::assurance::ReadCounts;
-use crate::commands::obligations::blocked_writes::is_block;
-use crate::commands::obligations::definition;
-use crate::commands::reconcile;
-use crate::commands::tenants::activation::ActivatingSource;
+use crate::commands::listing::reconcile;
+use crate::commands::live::assurance::ReadCounts;
+use crate::commands::live::obligations::blocked_writes::is_block;
+use crate::commands::live::obligations::definition;
+use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{JobFolder, Note, State};

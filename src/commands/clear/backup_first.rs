@@ -3,20 +3,20 @@
 use std::path::Path;
 
 use crate::archive::{Archive, Assurance, Format};
-use crate::commands::assurance::check_provable;
 use crate::commands::backup::{Follow, back_up, check_destination};
 use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup};
 use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
-use crate::commands::obligations;
-use crate::commands::obligations::blocked_writes::left_for_clear;
-use crate::commands::reconcile;
+use crate::commands::listing::reconcile;
+use crate::commands::live::assurance::check_provable;
+use crate::commands::live::obligations;
+use crate::commands::live::obligations::blocked_writes::left_for_clear;
+use crate::commands::live::source::Inactive;
 use crate::commands::request::{BackupOptions, BlockedUntil};
-use crate::commands::server::Server;
 use crate::commands::session::Session;
-use crate::commands::source::Inactive;
-use crate::commands::subset::Subset;
+use crate::commands::session::server::Server;
+use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::State;

@@ -9,12 +9,12 @@ use crate::commands::clear::plan::{ClearPlan, chosen, plan_clear};
 use crate::commands::clear::recreate::{self, Undone};
 use crate::commands::clear::selected::total;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, see_new_plan};
-use crate::commands::driver::{Earlier, Fate};
-use crate::commands::identity::{
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::identity::{
     Continue, Doubt, Marks, Same, ask, is_vouched_at_home, may_continue, record_move,
 };
-use crate::commands::obligations;
-use crate::commands::obligations::definition::Kept;
+use crate::commands::live::obligations;
+use crate::commands::live::obligations::definition::Kept;
 use crate::commands::session::notes::JOURNAL_LOST;
 use crate::commands::session::{Claimed, Session};
 use crate::count::counted;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::facts::learned_by;
+use crate::commands::session::facts::learned_by;
 use crate::engine;
 use crate::error::Result;
 

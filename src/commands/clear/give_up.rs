@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use crate::commands::clear::recreate::{Recreation, Undone};
-use crate::commands::identity::check_address;
-use crate::commands::obligations;
-use crate::commands::server::Server;
+use crate::commands::live::identity::check_address;
+use crate::commands::live::obligations;
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
+use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::journal::{JobFolder, State};

@@ -1,7 +1,7 @@
 //! Checks that a server re-creates a definition exactly, with a scratch collection.
 
 use crate::commands::clear::recreate::{Recreation, create, still_there};
-use crate::commands::obligations::definition::Kept;
+use crate::commands::live::obligations::definition::Kept;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::journal::Obligation;
 use crate::model::{CollectionName, Definition};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::commands::clear::ClearOptions;
-use crate::commands::identity::{MAX_FIRST_WITNESSES, Witness};
-use crate::commands::lookup::LiveCollection;
-use crate::commands::reconcile;
+use crate::commands::listing::reconcile;
+use crate::commands::live::identity::{MAX_FIRST_WITNESSES, Witness};
+use crate::commands::live::lookup::LiveCollection;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
-use crate::commands::assurance;
 use crate::commands::clear::facts::{Check, ClearFacts, Left, Stage};
 use crate::commands::clear::plan::MAX_ACTIVATED;
 use crate::commands::clear::recreate::Recreation;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
-use crate::commands::identity::Guard;
-use crate::commands::identity::replicas;
-use crate::commands::identity::{LastDeletion, first_witnesses};
-use crate::commands::obligations;
-use crate::commands::obligations::definition;
-use crate::commands::reconcile;
+use crate::commands::listing::reconcile;
+use crate::commands::live::assurance;
+use crate::commands::live::identity::Guard;
+use crate::commands::live::identity::replicas;
+use crate::commands::live::identity::{LastDeletion, first_witnesses};
+use crate::commands::live::obligations;
+use crate::commands::live::obligations::definition;
 use crate::commands::session::Session;
 use crate::commands::session::notes::began;
 use crate::count::counted;

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::key_merge::{KeyMerge, Pair};
-use crate::commands::reconcile::InOrder;
+use crate::commands::listing::key_merge::{KeyMerge, Pair};
+use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::versions::{Version, VersionReader, Versions};
+use crate::commands::receiver::{Content, ContentHasher};
 use crate::commands::session::Session;
-use crate::commands::target::{Content, ContentHasher};
-use crate::commands::versions::{Version, VersionReader, Versions};
 use crate::error::{Reaction, Result};
 use crate::format::Shape;
 use crate::job::Bounds;

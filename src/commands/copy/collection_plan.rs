@@ -7,17 +7,17 @@ use std::time::Duration;
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::sync::record;
-use crate::commands::lookup::LiveCollection;
-use crate::commands::obligations::definition::active;
-use crate::commands::permissions::{self, Step};
-use crate::commands::server::Server;
-use crate::commands::session::Session;
-use crate::commands::source::SourceState;
-use crate::commands::target::{
+use crate::commands::live::lookup::LiveCollection;
+use crate::commands::live::obligations::definition::active;
+use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::source::SourceState;
+use crate::commands::live::{identity, lookup};
+use crate::commands::receiver::{
     BadReference, Caution, Existing, Wanted, Wording, bad_reference, check_lacks, check_modules,
     has_aliases, to_server, warn_of_erased,
 };
-use crate::commands::{identity, lookup};
+use crate::commands::session::Session;
+use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::pipe::{Selection, tenant_for_all};

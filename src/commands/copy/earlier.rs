@@ -7,16 +7,17 @@ use crate::commands::copy::migration::{left_blocked, pause};
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::first;
 use crate::commands::copy::{CopyOperation, CopyOptions};
-use crate::commands::driver::{Earlier, Fate};
-use crate::commands::identity::{
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::listing::reconcile;
+use crate::commands::live::identity::{
     Continue, Marks, Same, as_source, ask, ask_activating, is_vouched_for, may_continue,
     record_source_move, refused,
 };
-use crate::commands::obligations::blocked_writes;
+use crate::commands::live::obligations;
+use crate::commands::live::obligations::blocked_writes;
+use crate::commands::live::source::Inactive;
+use crate::commands::receiver::{Created, decode_definitions, has_only_active_tenants};
 use crate::commands::session::Session;
-use crate::commands::source::Inactive;
-use crate::commands::target::{Created, decode_definitions, has_only_active_tenants};
-use crate::commands::{obligations, reconcile};
 use crate::error::Result;
 use crate::job::{Job, Member};
 use crate::journal::{JobFolder, State};

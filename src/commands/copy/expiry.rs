@@ -1,7 +1,7 @@
 //! Collections with a time to live. The server lists expired objects until it deletes them, and a copy gives every object
 //! new times, so it must leave those out: they would live again.
 
-pub(super) use crate::commands::target::Expiry;
+pub(super) use crate::commands::receiver::Expiry;
 use crate::error::Result;
 use crate::model::Definition;
 use crate::pipe::Selection;

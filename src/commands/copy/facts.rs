@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::commands::compare::verify::stage::Verification;
 use crate::commands::copy::changes::Changes;
-use crate::commands::facts::learned_by;
-use crate::commands::target::{Aliases, Made};
-use crate::commands::verify::stage::Verification;
+use crate::commands::receiver::{Aliases, Made};
+use crate::commands::session::facts::learned_by;
 use crate::engine;
 use crate::error::Result;
 use crate::pipe::Reject;

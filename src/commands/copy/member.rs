@@ -9,15 +9,16 @@ use crate::commands::copy::expiry::Expiry;
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
 use crate::commands::copy::request::{ALIAS, COPIES_ALIASES, is_reshaped};
 use crate::commands::copy::source::{RecordedObjects, WrittenObjects};
-use crate::commands::identity::Guard;
-use crate::commands::session::Session;
-use crate::commands::source::{SourceState, list_aliases};
-use crate::commands::target::{
+use crate::commands::listing::reconcile;
+use crate::commands::listing::versions::Versions;
+use crate::commands::live::identity::Guard;
+use crate::commands::live::source::{SourceState, list_aliases};
+use crate::commands::live::tenants::activation::{ActivatingSource, UNCOUNTED};
+use crate::commands::live::{lookup, obligations};
+use crate::commands::receiver::{
     Additions, ConflictSink, ContentHasher, ExistingObjects, Target, lost_blobs,
 };
-use crate::commands::tenants::activation::{ActivatingSource, UNCOUNTED};
-use crate::commands::versions::Versions;
-use crate::commands::{lookup, obligations, reconcile};
+use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::event::Event;

@@ -24,20 +24,21 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use super::access::{Transfer, WithAccess};
-use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
-use super::identity::{Guard, as_source, check_address, note_source};
-use super::indexes;
-use super::question::{Question, Risk};
-use super::request::{BlockWrites, CopyOptions, Work};
-use super::server::Server;
-use super::session::notes::SERVER_TIME;
-use super::session::{self, Claimed, Outcome, Running, Session, Unfinished};
-use super::source::Reads;
-use super::target::{
+use super::driver::{Driver, NewJob, Operation};
+use super::earlier::{Earlier, Fate};
+use super::live::identity::{Guard, as_source, check_address, note_source};
+use super::live::indexes;
+use super::live::source::Reads;
+use super::receiver::{
     self, Created, Indexing, Rules, Target, Wording, encode_definitions, subject_of, take_back_all,
     with_complete,
 };
-use crate::commands::tenants::inactive::InactiveTenants;
+use super::request::{BlockWrites, CopyOptions, Work};
+use super::session::notes::SERVER_TIME;
+use super::session::question::{Question, Risk};
+use super::session::server::Server;
+use super::session::{self, Claimed, Outcome, Running, Session, Unfinished};
+use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Identity};
@@ -194,7 +195,7 @@ impl Operation for CopyOperation<'_> {
             target, version, ..
         } = self.servers()?;
         alias::check_not_switched(self.session, target, &earlier.state).await?;
-        target::restart_questions(self.session, target, version, earlier, Wording::COPY).await
+        receiver::restart_questions(self.session, target, version, earlier, Wording::COPY).await
     }
 
     async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
@@ -316,7 +317,7 @@ impl Operation for CopyOperation<'_> {
         }
         let new = group.iter().filter(|planned| !planned.is_standby);
         let targets = new.map(|planned| planned.existing(self.session));
-        target::make_room(targets.collect(), earlier).await
+        receiver::make_room(targets.collect(), earlier).await
     }
 
     fn work(&self) -> Work {

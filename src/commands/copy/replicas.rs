@@ -1,12 +1,12 @@
 //! What a copy does about replicas: it copies what a stale replica of the source did not list, and makes its writes reach
 //! every replica of the target.
 
-use crate::commands::assurance::Record;
 use crate::commands::copy::changes::{Change, Comparison};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::reconcile::InOrder;
+use crate::commands::listing::reconcile::InOrder;
+use crate::commands::live::assurance::Record;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{Bounds, Job};

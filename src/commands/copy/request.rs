@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::commands::compare::verify::stage;
 use crate::commands::copy::{BlockWrites, CopyOptions};
-use crate::commands::target::Reshape;
-use crate::commands::verify::stage;
+use crate::commands::receiver::Reshape;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
 use crate::journal::{Flag, Note, State};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::target::ExistingObjects;
-use crate::commands::tenants::activation::ActivatingSource;
-use crate::commands::versions::{Version, Versions};
+use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::live::tenants::activation::ActivatingSource;
+use crate::commands::receiver::ExistingObjects;
 use crate::error::{Error, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
 use crate::model::{Key, Times};

@@ -4,17 +4,17 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::json;
 
+use crate::commands::compare::verify::stage;
 use crate::commands::copy::facts::{CopyFacts, MemberFacts, Stage};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::Judged;
 use crate::commands::copy::request::{CATCH_UP, block_writes, switches_aliases};
 use crate::commands::copy::sync;
+use crate::commands::live::tenants::sink::ActivatingSink;
+use crate::commands::receiver::{Finished, dependents};
 use crate::commands::session::rejects::{self, SameReason};
 use crate::commands::session::{Session, add_to_report};
-use crate::commands::target::{Finished, dependents};
-use crate::commands::tenants::sink::ActivatingSink;
-use crate::commands::verify::stage;
 use crate::engine::{Ends, Stage as _, Verb};
 use crate::error::Result;
 use crate::event::Event;

@@ -8,19 +8,21 @@ use crate::commands::backup::{Follow, back_up};
 use crate::commands::check::repair;
 use crate::commands::clear::{self as clearing, ClearPlan};
 use crate::commands::copy::{self as copying, CopyOperation};
-use crate::commands::driver::{Driver, Earlier, Fate, Operation};
-use crate::commands::identity::check_address;
-use crate::commands::question::{Question, Risk};
-use crate::commands::recorded::{Recorded, check_resumable};
-use crate::commands::released::jobs::work_of;
+use crate::commands::driver::{Driver, Operation};
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::identity::check_address;
+use crate::commands::live::lookup;
 use crate::commands::released::requests::{
     BackupRequest, ClearRequest, CopyRequest, RestoreRequest,
 };
 use crate::commands::request::{ClearMethod, CopyOptions, Limits, Request, RestoreOptions, Work};
 use crate::commands::restore::{self as restoring, RestoreOperation};
-use crate::commands::server::{Server, Servers};
+use crate::commands::run::jobs;
+use crate::commands::run::recorded::{Recorded, check_resumable};
+use crate::commands::run::released_jobs::work_of;
+use crate::commands::session::question::{Question, Risk};
+use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{Outcome, Running, Session, Unfinished};
-use crate::commands::{jobs, lookup};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::{JobId, JobKind};

@@ -2,8 +2,6 @@
 //! arguments into options, and hand them to the driver.
 
 mod calls;
-pub(super) mod first_release;
-mod jobs;
 mod requests;
 
 pub use calls::{
@@ -12,5 +10,4 @@ pub use calls::{
     restore, restore_group, resume_copy, resume_job, retry_rejects, vectorize_questions,
     without_targets,
 };
-pub(super) use jobs::work_of;
 pub use requests::{BackupRequest, ClearRequest, CopyRequest, RestoreRequest};

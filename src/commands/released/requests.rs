@@ -4,14 +4,14 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use crate::archive::{Format, Reading};
-use crate::commands::pipes::Delivery;
+use crate::commands::live::source::Inactive;
+use crate::commands::receiver::Reshape;
 use crate::commands::request::{
     BackupOptions, BlockWrites, BlockedUntil, ClearInactive, ClearMethod, ClearOptions,
     CopyOptions, Labels, RestoreOptions, Retry,
 };
-use crate::commands::source::Inactive;
-use crate::commands::subset::Subset;
-use crate::commands::target::Reshape;
+use crate::commands::session::pipes::Delivery;
+use crate::commands::session::subset::Subset;
 use crate::format::Codec;
 use crate::job::ConflictPolicy;
 use crate::journal::Reached;

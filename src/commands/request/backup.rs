@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Format;
-use crate::commands::pipes::Delivery;
-use crate::commands::source::Inactive;
-use crate::commands::subset::Subset;
+use crate::commands::live::source::Inactive;
+use crate::commands::session::pipes::Delivery;
+use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::model::CollectionName;

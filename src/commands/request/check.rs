@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::source::Inactive;
+use crate::commands::live::source::Inactive;
 use crate::model::CollectionName;
 
 /// What is checked of one collection.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::subset::Subset;
+use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::source::Inactive;
-use crate::commands::subset::Subset;
-use crate::commands::target::Reshape;
+use crate::commands::live::source::Inactive;
+use crate::commands::receiver::Reshape;
+use crate::commands::session::subset::Subset;
 use crate::job::ConflictPolicy;
 use crate::model::CollectionName;
 

@@ -21,8 +21,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::commands::lookup;
-use crate::commands::subset::Subset;
+use crate::commands::live::lookup;
+use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::model::{CollectionName, IdSet, Selector};

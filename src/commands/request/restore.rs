@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnOptions, Reading, Told};
-use crate::commands::subset::Subset;
-use crate::commands::target::Reshape;
+use crate::commands::receiver::Reshape;
+use crate::commands::session::subset::Subset;
 use crate::job::{ConflictPolicy, JobId};
 use crate::model::{CollectionName, Key};
 

@@ -2,15 +2,16 @@
 
 use std::path::Path;
 
-use crate::commands::backups::reading;
-use crate::commands::diff::{Comparison, RestoredPart};
+use crate::commands::compare::diff;
+use crate::commands::compare::diff::{Comparison, RestoredPart};
+use crate::commands::compare::verify::stage;
+use crate::commands::inventory::reading;
+use crate::commands::listing::reconcile;
+use crate::commands::receiver::changes_since;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::add_to_report;
 use crate::commands::session::earlier_outcome;
 use crate::commands::session::{Outcome, Session};
-use crate::commands::target::changes_since;
-use crate::commands::verify::stage;
-use crate::commands::{diff, reconcile};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Verdict;

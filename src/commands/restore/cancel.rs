@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::commands::backups::reading;
-use crate::commands::identity::check_address;
-use crate::commands::indexes;
-use crate::commands::server::Server;
+use crate::commands::inventory::reading;
+use crate::commands::live::identity::check_address;
+use crate::commands::live::indexes;
+use crate::commands::live::tenants::record::TenantRecord;
+use crate::commands::receiver::cancel_targets;
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
-use crate::commands::target::cancel_targets;
-use crate::commands::tenants::record::TenantRecord;
+use crate::commands::session::server::Server;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::CollectionName;

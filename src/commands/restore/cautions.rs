@@ -1,8 +1,8 @@
 //! What a restore will do that the user may not expect: erase vectors, keep those of another model, write expired objects.
 
+use crate::commands::receiver::{Caution, Expiry};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::Session;
-use crate::commands::target::{Caution, Expiry};
 use crate::count::counted;
 use crate::error::Result;
 

@@ -6,9 +6,9 @@
 use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
-use crate::commands::backups::{SAME_COMMAND, minute, next_older, reading, record};
-use crate::commands::backups::{replace_archives, use_archive};
 use crate::commands::driver::Driver;
+use crate::commands::inventory::{SAME_COMMAND, minute, next_older, reading, record};
+use crate::commands::inventory::{replace_archives, use_archive};
 use crate::commands::request::{Request, Work};
 use crate::commands::restore::RestoreOperation;
 use crate::commands::restore::facts::DAMAGED;

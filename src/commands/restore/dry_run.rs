@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::diff;
-use crate::commands::diff::RestoredPart;
-use crate::commands::driver::Earlier;
+use crate::commands::compare::diff;
+use crate::commands::compare::diff::RestoredPart;
+use crate::commands::earlier::Earlier;
+use crate::commands::receiver::{ConflictCounts, check_merge, refuse_conflicts};
 use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::restore::retry::recognise;
 use crate::commands::restore::{ArchivePlan, plan};
 use crate::commands::session::{Session, estimate};
-use crate::commands::target::{ConflictCounts, check_merge, refuse_conflicts};
 use crate::error::Result;
 use crate::job::{ConflictPolicy, Identity};
 use crate::weaviate::Collection;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::diff;
-use crate::commands::diff::RestoredPart;
-use crate::commands::driver::{Earlier, Fate};
+use crate::commands::compare::diff;
+use crate::commands::compare::diff::RestoredPart;
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::receiver::has_only_active_tenants;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::Session;
-use crate::commands::target::has_only_active_tenants;
 use crate::error::Result;
 use crate::job::{Job, Tally};
 use crate::model::Definition;

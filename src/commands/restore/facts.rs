@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::facts::learned_by;
+use crate::commands::compare::verify::stage::Verification;
+use crate::commands::receiver::{Aliases, Made};
 use crate::commands::restore::precheck::SelectedPart;
-use crate::commands::target::{Aliases, Made};
-use crate::commands::verify::stage::Verification;
+use crate::commands::session::facts::learned_by;
 use crate::engine;
 use crate::error::Result;
 use crate::journal::Note;

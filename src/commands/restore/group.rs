@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Archive;
+use crate::commands::receiver::bad_reference;
 use crate::commands::restore::request::{Part, identity};
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
-use crate::commands::target::bad_reference;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
 use crate::model::{CollectionName, Definition, Renames};

@@ -6,8 +6,18 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, ArchiveSource, Contents, Selection};
-use crate::commands::diff::{Change, Comparison, Difference, RestoredPart};
-use crate::commands::identity::replicas;
+use crate::commands::compare::diff;
+use crate::commands::compare::diff::{Change, Comparison, Difference, RestoredPart};
+use crate::commands::compare::verify::stage;
+use crate::commands::compare::verify::stage::Verification;
+use crate::commands::listing::reconcile;
+use crate::commands::listing::versions::Versions;
+use crate::commands::live::identity::replicas;
+use crate::commands::live::lookup;
+use crate::commands::live::tenants::activation::TenantsToActivate;
+use crate::commands::receiver::{
+    ConflictSink, ContentHasher, ExistingObjects, Target, Wording, refuse_conflict,
+};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::contents;
@@ -16,14 +26,6 @@ use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::references::ReferenceSource;
 use crate::commands::session::Session;
-use crate::commands::target::{
-    ConflictSink, ContentHasher, ExistingObjects, Target, Wording, refuse_conflict,
-};
-use crate::commands::tenants::activation::TenantsToActivate;
-use crate::commands::verify::stage;
-use crate::commands::verify::stage::Verification;
-use crate::commands::versions::Versions;
-use crate::commands::{diff, lookup, reconcile};
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job;

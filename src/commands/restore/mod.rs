@@ -27,22 +27,23 @@ use std::sync::atomic::AtomicBool;
 use tokio::sync::OnceCell;
 
 use super::access::{Transfer, WithAccess};
-use super::backups::reading::ArchivesInUse;
-use super::driver::{Driver, Earlier, Fate, NewJob, Operation};
-use super::identity::{Guard, check_address};
-use super::question::{Question, Risk};
-use super::request::{RestoreOptions, Work};
-use super::server::Server;
-use super::session::{Claimed, Outcome, Running, Session};
-use super::target::{
+use super::compare::verify::stage;
+use super::driver::{Driver, NewJob, Operation};
+use super::earlier::{Earlier, Fate};
+use super::inventory::reading::ArchivesInUse;
+use super::live::identity::{Guard, check_address};
+use super::live::{indexes, lookup};
+use super::receiver::{
     self, Caution, Existing, Indexing, NewModel, Rules, Target, Wanted, Wording, check_lacks,
     check_modules, subject_of, take_back_all, to_server, warn_of_erased,
 };
-use super::verify::stage;
-use super::{indexes, lookup};
+use super::request::{RestoreOptions, Work};
+use super::session::question::{Question, Risk};
+use super::session::server::Server;
+use super::session::{Claimed, Outcome, Running, Session};
 use crate::archive::{Archive, Contents, Selection, TenantEntry};
-use crate::commands::permissions::{self, Step};
-use crate::commands::tenants::inactive::InactiveTenants;
+use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::error::Result;
 use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, State};
@@ -350,7 +351,7 @@ impl Operation for RestoreOperation<'_> {
     async fn restart_questions(&self, earlier: &Earlier) -> Result<Vec<Question>> {
         self.check_may_restart(earlier)?;
         let version = lookup::version(self.session, &self.client).await?;
-        target::restart_questions(
+        receiver::restart_questions(
             self.session,
             &self.client,
             &version,
@@ -463,7 +464,7 @@ impl Operation for RestoreOperation<'_> {
                 .for_each(|planned| drop(planned.contents.take()));
         }
         let targets = at_work(group).map(|planned| planned.existing(self.session));
-        target::make_room(targets.collect(), earlier).await
+        receiver::make_room(targets.collect(), earlier).await
     }
 
     fn work(&self) -> Work {

@@ -1,9 +1,9 @@
 //! The plan of a restore, as the user sees it.
 
-use crate::commands::lookup;
+use crate::commands::live::lookup;
+use crate::commands::receiver::describe_existence;
 use crate::commands::restore::report::words_of_others;
 use crate::commands::restore::{ArchivePlan, RestoreOptions, omissions};
-use crate::commands::target::describe_existence;
 use crate::count::grouped;
 use crate::event::Plan;
 use crate::weaviate::Collection;

@@ -1,12 +1,12 @@
 //! What the user must confirm before a restore: a merge into a collection with data, vectors that the server would
 //! compute, and objects without `properties`.
 
-use crate::commands::driver::Earlier;
-use crate::commands::question::{Question, Risk};
+use crate::commands::earlier::Earlier;
+use crate::commands::receiver::{NewModel, reads_references};
 use crate::commands::restore::plan::plan;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
-use crate::commands::target::{NewModel, reads_references};
+use crate::commands::session::question::{Question, Risk};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 

@@ -1,14 +1,14 @@
 //! Judges the restore of one collection, and writes the notes for its report.
 
 use crate::archive::Archive;
-use crate::commands::identity::replicas;
+use crate::commands::compare::verify::stage;
+use crate::commands::live::identity::replicas;
+use crate::commands::receiver::FoundConflicts;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
 use crate::commands::restore::precheck::selection::selection;
 use crate::commands::session::report::Account;
 use crate::commands::session::{rejects, report};
-use crate::commands::target::FoundConflicts;
-use crate::commands::verify::stage;
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Tally, Verdict};

@@ -1,11 +1,11 @@
 //! The archives of a restore, and what a later run of its job must match.
 
 use crate::archive::{Archive, ColumnOptions, Selection};
-use crate::commands::lookup;
+use crate::commands::compare::verify::stage;
+use crate::commands::live::lookup;
+use crate::commands::receiver::Wanted;
 use crate::commands::request::{RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_tenants;
-use crate::commands::target::Wanted;
-use crate::commands::verify::stage;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::State;

@@ -4,9 +4,9 @@
 //! job. The folder of the new job has a copy of the rejects and of what identifies the collections.
 
 use crate::archive::Archive;
-use crate::commands::driver::Earlier;
-use crate::commands::identity::{Marks, Same, ask, check_address, is_vouched_for};
-use crate::commands::reconcile;
+use crate::commands::earlier::Earlier;
+use crate::commands::listing::reconcile;
+use crate::commands::live::identity::{Marks, Same, ask, check_address, is_vouched_for};
 use crate::commands::request::Retry;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, at_work};
 use crate::commands::session::Session;

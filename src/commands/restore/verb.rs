@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use crate::commands::live::tenants::sink::ActivatingSink;
+use crate::commands::receiver::{Finished, FoundConflicts, dependents, with_complete};
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts, Stage};
 use crate::commands::restore::member::Member;
 use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::lanes_to_plan;
-use crate::commands::target::{Finished, FoundConflicts, dependents, with_complete};
-use crate::commands::tenants::sink::ActivatingSink;
 use crate::engine::{Ends, Verb};
 use crate::error::{Error, Result};
 use crate::event::Event;

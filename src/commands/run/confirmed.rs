@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::commands::identity::{Doubt, Marks, Same, ask, first_witnesses};
-use crate::commands::lookup;
+use crate::commands::live::identity::{Doubt, Marks, Same, ask, first_witnesses};
+use crate::commands::live::lookup;
 use crate::commands::run::outcomes::is_resumable;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};

@@ -1,9 +1,12 @@
 //! Carries out a request: one job, or a run with one job for each of several collections.
 
 mod confirmed;
+pub(super) mod jobs;
 mod open;
 mod outcomes;
+pub(super) mod recorded;
 mod recorder;
+pub(super) mod released_jobs;
 mod retention;
 mod state;
 mod task;
@@ -16,14 +19,15 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::access::{self, Transfer};
 use super::backup::{self, Follow};
-use super::backups::{Baseline, warn_of_shrinkage};
 use super::check::repair;
 use super::driver::Driver;
-use super::question::Confirm;
+use super::driver::checkpoint;
+use super::inventory::{Baseline, warn_of_shrinkage};
 use super::request::{BackupOptions, Request, Work};
-use super::server::{Server, Servers};
+use super::session::question::Confirm;
+use super::session::server::{Server, Servers};
 use super::session::{Outcome, Session};
-use super::{checkpoint, clear, copy, restore};
+use super::{clear, copy, restore};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::retry::Policy;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::backups::{PrunePlan, PrunedArchives};
+use crate::commands::inventory::{PrunePlan, PrunedArchives};
 use crate::commands::restore::drill::DrillResult;
 use crate::commands::session::Outcome;
 use crate::count::some_of;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::catalog::{RunEnd, RunMember, RunRecord};
 use crate::commands::access::stored;
-use crate::commands::backups::entry_at;
+use crate::commands::inventory::entry_at;
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::run::outcomes::{Outcomes, is_resumable};
 use crate::commands::run::state::RunState;

@@ -8,7 +8,9 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Policy};
 use crate::commands::backup::put_beside_archive;
-use crate::commands::backups::{PrunePlan, PruneRequest, PrunedArchives, Scope, plan_prune, prune};
+use crate::commands::inventory::{
+    PrunePlan, PruneRequest, PrunedArchives, Scope, plan_prune, prune,
+};
 use crate::commands::request::BackupOptions;
 use crate::commands::run::outcomes::Outcomes;
 use crate::commands::run::state::RunState;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use super::{Caller, NamedBy, Outcomes};
 use crate::commands::backup;
-use crate::commands::checkpoint::{guarded, outwait, take_over};
 use crate::commands::driver::Driver;
-use crate::commands::identity::check_address;
-use crate::commands::partitioned::{Shares, log_of_whole};
+use crate::commands::driver::checkpoint::{guarded, outwait, take_over};
+use crate::commands::driver::partitioned::{Shares, log_of_whole};
+use crate::commands::live::identity::check_address;
 use crate::commands::request::{Partition, Request, Task, Work};
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::shares::{PLANNED, SHARE_DONE, SHARES};

@@ -16,7 +16,7 @@ use crate::archive::{Base, IndexWriter, Indexed, List};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::lineage::workspace;
 use crate::commands::backup::versions::{LiveVersion, hashed};
-use crate::commands::key_merge::{KeyMerge, Pair};
+use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::count::{counted, grouped};
 use crate::error::{Kind, Reaction, Result};
 use crate::event::Event;

@@ -2,8 +2,8 @@
 
 use super::is_too_much;
 use crate::commands::backup::{BackupOperation, BackupPlan};
-use crate::commands::key_merge::{KeyMerge, Pair};
-use crate::commands::reconcile::InOrder;
+use crate::commands::listing::key_merge::{KeyMerge, Pair};
+use crate::commands::listing::reconcile::InOrder;
 use crate::error::Result;
 use crate::event::Plan;
 use crate::job::Bounds;

@@ -3,7 +3,7 @@
 use crate::archive::{Index, List};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::lineage::workspace;
-use crate::commands::tenants::activation::{ActivatingSource, OfCollection};
+use crate::commands::live::tenants::activation::{ActivatingSource, OfCollection};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
 use crate::model::{Key, Tenant};

@@ -13,7 +13,7 @@ use crate::archive::short_name;
 use crate::catalog;
 use crate::commands::backup::lease::note::{Note, now, read};
 use crate::commands::backup::{Session, complete_if_killed};
-use crate::commands::backups::listing::in_parallel;
+use crate::commands::inventory::listing::in_parallel;
 use crate::commands::session::notes::ARCHIVE;
 use crate::error::{Error, Kind, Result};
 use crate::journal::Listed;

@@ -9,7 +9,7 @@ use super::note::Note;
 use crate::archive::short_name;
 use crate::catalog;
 use crate::commands::backup::lease::acquire::{LeaseRequest, is_owned};
-use crate::commands::backups::listing::in_parallel;
+use crate::commands::inventory::listing::in_parallel;
 use crate::error::Result;
 use crate::journal::Listed;
 use crate::storage::{self, Staging};

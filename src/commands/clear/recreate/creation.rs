@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use crate::commands::clear::recreate::owner::{Owner, Shape};
 use crate::commands::clear::recreate::{CREATED, Recreation};
-use crate::commands::obligations::definition::Kept;
+use crate::commands::live::obligations::definition::Kept;
 use crate::error::{Error, Result};
 use crate::model::Definition;
 use crate::model::set_member;

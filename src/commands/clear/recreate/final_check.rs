@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use crate::commands::clear::recreate::Recreation;
 use crate::commands::clear::see_new_plan;
-use crate::commands::obligations::definition::{Kept, active};
+use crate::commands::live::obligations::definition::{Kept, active};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;

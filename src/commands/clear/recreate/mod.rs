@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::clear::archived_copy::ArchivedCopy;
-use crate::commands::identity::{Doubt, Marks, look_at};
-use crate::commands::obligations::blocked_writes;
-use crate::commands::obligations::definition::Kept;
+use crate::commands::live::identity::{Doubt, Marks, look_at};
+use crate::commands::live::obligations::blocked_writes;
+use crate::commands::live::obligations::definition::Kept;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Flag, JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Definition, Tenant};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::commands::copy::changes::{ALTERED, Comparison};
 use crate::commands::copy::member::{Definitions, Member};
-use crate::commands::target::{Unwritten, apply_page};
+use crate::commands::receiver::{Unwritten, apply_page};
 use crate::error::Result;
 use crate::job::Cursor;
 use crate::model::Key;

@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 
-use crate::commands::assurance::{ReadCounts, ReplicaCheck};
 use crate::commands::copy::changes::{Change, Changes, Comparison, GROUP};
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
 use crate::commands::copy::member::Member;
@@ -20,9 +19,10 @@ use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::block_writes;
 use crate::commands::copy::tenants::SourceTenants;
-use crate::commands::key_merge::{KeyMerge, Pair};
-use crate::commands::reconcile::InOrder;
-use crate::commands::versions::{Version, Versions};
+use crate::commands::listing::key_merge::{KeyMerge, Pair};
+use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::live::assurance::{ReadCounts, ReplicaCheck};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Bounds;

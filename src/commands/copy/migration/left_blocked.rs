@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::commands::obligations::{self, blocked_writes::is_block};
+use crate::commands::live::obligations::blocked_writes::is_block;
+use crate::commands::live::obligations::{self};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, Note};

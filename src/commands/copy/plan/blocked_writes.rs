@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::commands::assurance::check_provable;
 use crate::commands::copy::collection_plan::CollectionPlan;
+use crate::commands::live::assurance::check_provable;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
 use crate::error::Result;

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry::alive;
+use crate::commands::receiver::{Expiry, NewModel, undefined_vectors};
 use crate::commands::session::Session;
-use crate::commands::target::{Expiry, NewModel, undefined_vectors};
 use crate::error::Result;
 
 impl CollectionPlan {

@@ -8,9 +8,9 @@ pub(super) mod questions;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry::restart_of_lifetimes;
-use crate::commands::lookup;
-use crate::commands::source::Inactive;
-use crate::commands::target::describe_existence;
+use crate::commands::live::lookup;
+use crate::commands::live::source::Inactive;
+use crate::commands::receiver::describe_existence;
 use crate::count::grouped;
 use crate::event::Plan;
 

@@ -2,9 +2,9 @@
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::plan;
-use crate::commands::driver::Earlier;
-use crate::commands::question::{Question, Risk};
+use crate::commands::earlier::Earlier;
 use crate::commands::session::Session;
+use crate::commands::session::question::{Question, Risk};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::weaviate::{Collection, reports_refused_batches};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::TenantPair;
-use crate::commands::obligations;
+use crate::commands::live::obligations;
 use crate::error::Result;
 use crate::journal::Obligation;
 use crate::model::{Key, ObjectId, Tenant};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crate::commands::copy::changes::End;
 use crate::commands::copy::sync::record::Record;
+use crate::commands::listing::versions::Version;
+use crate::commands::receiver::ContentHasher;
 use crate::commands::session::Session;
-use crate::commands::target::ContentHasher;
-use crate::commands::versions::Version;
 use crate::error::Result;
 use crate::format::Shape;
 use crate::model::{Definition, Key};

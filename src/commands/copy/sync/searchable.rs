@@ -2,9 +2,9 @@
 
 use crate::commands::copy::changes::{Comparison, GROUP};
 use crate::commands::copy::sync::standby::Standby;
+use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::receiver::Writer;
 use crate::commands::session::Running;
-use crate::commands::target::Writer;
-use crate::commands::versions::{Version, Versions};
 use crate::model::Key;
 
 pub(super) struct SyncedObjects<'a> {

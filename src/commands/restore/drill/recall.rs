@@ -9,10 +9,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::pages::Pages;
+use crate::commands::listing::pages::Pages;
+use crate::commands::receiver::Target;
 use crate::commands::restore::drill::neighbours::{Distance, NEIGHBOURS, Search};
 use crate::commands::session::Session;
-use crate::commands::target::Target;
 use crate::error::Result;
 use crate::model::{Definition, Key, ObjectId};
 use crate::pipe::{Budget, Source};

@@ -8,13 +8,13 @@ use serde_json::json;
 
 use crate::archive::Archive;
 use crate::catalog::DrillMark;
-use crate::commands::backups::record;
-use crate::commands::facts::learned_by;
+use crate::commands::inventory::record;
 use crate::commands::restore::drill::recall::{self, Recall};
 use crate::commands::restore::drill::unproven::unproven;
 use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
 use crate::commands::restore::facts::{self, RestoreFacts};
 use crate::commands::restore::verb::Restore;
+use crate::commands::session::facts::learned_by;
 use crate::commands::session::{Session, add_to_report};
 use crate::engine::{self, Ends, Verb};
 use crate::error::{Error, Kind, Result};

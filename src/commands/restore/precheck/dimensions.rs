@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::archive::{Archive, Selection, dimensions};
-use crate::commands::pages::Pages;
+use crate::commands::listing::pages::Pages;
 use crate::commands::restore::precheck::affected::Affected;
 use crate::error::Result;
 use crate::job::{Bounds, Lane};

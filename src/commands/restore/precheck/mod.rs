@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, Selection};
+use crate::commands::receiver::Expiry;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
-use crate::commands::target::Expiry;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::model::{CollectionName, Definition, Tenant};

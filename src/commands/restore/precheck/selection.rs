@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::lookup;
-use crate::commands::obligations::definition::active;
+use crate::commands::live::lookup;
+use crate::commands::live::obligations::definition::active;
+use crate::commands::receiver::lost_blobs;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions;
@@ -13,7 +14,6 @@ use crate::commands::restore::precheck::duplicates::Repeated;
 use crate::commands::restore::precheck::misfits::{check_fit, vector_words};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::check_found;
-use crate::commands::target::lost_blobs;
 use crate::count::some_of;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};

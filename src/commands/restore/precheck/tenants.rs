@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::{Archive, Selection, is_tenant_name};
-use crate::commands::lookup;
+use crate::commands::live::lookup;
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{Error, Kind, Result};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::commands::receiver::{NewModel, spellings, undefined_vectors, vector_names};
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
-use crate::commands::target::{NewModel, spellings, undefined_vectors, vector_names};
 use crate::error::Result;
 use crate::model::Definition;
 

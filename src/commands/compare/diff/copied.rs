@@ -1,0 +1,147 @@
+//! Compares source and target at the end of a copy. Applications may have changed both.
+
+use std::collections::BTreeSet;
+
+use super::end::Seen;
+use super::live::{KEPT, NAMED, is_new, of_target};
+use super::merge::{Computed, Judge, Judgement};
+use super::{Wanted, compare};
+use crate::archive::Selection;
+use crate::commands::compare::diff::report::{Change, Comparison};
+use crate::commands::live::tenants::activation::TenantsToActivate;
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::model::{CollectionName, Key, Renames, Tenant, Times};
+use crate::weaviate::Client;
+use crate::weaviate::with_names;
+
+/// Both ends of a finished copy.
+pub(crate) struct CopiedPart<'a> {
+    pub source: &'a Client,
+    pub source_name: &'a CollectionName,
+    pub target: &'a Client,
+    pub target_name: &'a CollectionName,
+    /// What the job copied.
+    pub selection: Selection,
+    /// The new name of the collection.
+    pub renames: Renames,
+    /// The tenant that has got the objects of a source without tenants.
+    pub tenant_for_all: Option<Tenant>,
+    /// The objects that the server rejected.
+    pub rejected: BTreeSet<Key>,
+    /// True if the target may hold other objects, too.
+    pub merged: bool,
+    /// True if existing objects that differ may have been kept.
+    pub keeps: bool,
+    /// The start of the copy, in Unix milliseconds by the source's clock.
+    pub began: i64,
+    /// Before the last pass with blocked writes, in Unix milliseconds by the clocks of target and source. Since then
+    /// applications may have changed both.
+    pub cut_over: Option<(i64, i64)>,
+    /// Inactive tenants of the source that are activated to read them.
+    pub to_activate: TenantsToActivate,
+    /// The same for the target.
+    pub to_activate_in_target: TenantsToActivate,
+}
+
+/// Compares every object of the target with the source, before the tenants of the target get their final states.
+pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> Result<Comparison> {
+    // The second end is the one whose times are judged.
+    let one = Seen::of_collection(session, part.target, part.target_name).await;
+    let mut one = one.map_err(of_target)?;
+    one.allow_activation(part.to_activate_in_target);
+    let mut two = Seen::of_collection(session, part.source, part.source_name).await?;
+    two.allow_activation(part.to_activate);
+    two.select(&part.selection);
+    if let Some(tenant) = part.tenant_for_all {
+        part.selection.tenants = Some([Tenant::NONE, tenant.clone()].into());
+        two.show_in(tenant);
+    }
+    // The objects are compared as the target has stored them.
+    two.definition = with_names(&one.definition, &part.renames.reversed())?;
+    let has_no_rejects = part.rejected.is_empty();
+    let judge = Copied {
+        rejected: part.rejected,
+        merged: part.merged,
+        keeps: part.keeps,
+        computed: Computed {
+            names: one.definition.computed_vectors()?,
+            is_target_first: true,
+        },
+        began: part.began,
+        // With rejected objects, the ends were never equal, and no application has moved.
+        cut_over: part.cut_over.filter(|_| has_no_rejects),
+        is_filtered: !part.selection.filters.is_empty(),
+    };
+    let wanted = Wanted {
+        limit: NAMED,
+        skip_inactive: true,
+        selection: part.selection,
+        is_archive_the_measure: true,
+        is_definition_compared: false,
+        renames: Some(part.renames.reversed()),
+        is_change_told: false,
+    };
+    let found = compare(session, one, two, &wanted, &judge).await?;
+    Ok(Comparison {
+        ends: ["the target", "the source"],
+        ..found
+    })
+}
+
+struct Copied {
+    computed: Computed,
+    rejected: BTreeSet<Key>,
+    merged: bool,
+    keeps: bool,
+    began: i64,
+    cut_over: Option<(i64, i64)>,
+    is_filtered: bool,
+}
+
+const SINCE_CUT_OVER: &str = "objects that applications have changed since the cut-over";
+
+impl Judge for Copied {
+    fn computed(&self) -> Option<&Computed> {
+        Some(&self.computed)
+    }
+
+    /// After a cut-over, both ends had the same ids. Objects with different contents are explained only if one of them is
+    /// newer.
+    fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
+        let Some((target_time, source_time)) = self.cut_over else {
+            return self.judge(change, key, times[1]);
+        };
+        let [target, source] = times.map(Option::unwrap_or_default);
+        let is_newer = target.updated >= target_time || source.updated >= source_time;
+        match change {
+            Change::Different if !is_newer => Judgement::Differs,
+            Change::Missing if self.merged => Judgement::Ignored,
+            Change::Different | Change::Missing | Change::Extra => {
+                Judgement::Explained(SINCE_CUT_OVER)
+            }
+            _ => Judgement::Differs,
+        }
+    }
+
+    fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
+        let times = times.unwrap_or_default();
+        match change {
+            Change::Missing if self.merged => Judgement::Ignored,
+            Change::Missing => {
+                Judgement::Explained("objects deleted from the source after the start of the copy")
+            }
+            Change::Extra | Change::Different if self.rejected.contains(key) => {
+                Judgement::Explained("objects that the server rejected")
+            }
+            Change::Extra if is_new(times, self.began, self.is_filtered) => {
+                Judgement::Explained("objects added to the source after the start of the copy")
+            }
+            Change::Different if times.updated >= self.began => {
+                Judgement::Explained("objects changed in the source after the start of the copy")
+            }
+            Change::Different if self.keeps => Judgement::Explained(KEPT),
+            _ => Judgement::Differs,
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Compares the definitions, tenants with their states, and aliases of two ends.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::end::{Scope, Seen};
+use crate::commands::compare::diff::report::{Change, Comparison, Difference};
+use crate::error::Result;
+use crate::model::{Definition, Renames, Tenant};
+use crate::weaviate::{
+    SettingDifference, creatable, definition_holds, definitions_match, with_names,
+};
+
+/// Adds the differences to `found`; lists at most `limit` of them.
+pub(super) fn compare(
+    (one, two): (&Seen, &Seen),
+    names: &Renames,
+    scope: &Scope,
+    limit: usize,
+    found: &mut Comparison,
+) -> Result<()> {
+    let mut differences = match one.lacks_definition() || two.lacks_definition() {
+        true => {
+            let note = "definitions were not compared: a file of another program has none";
+            found.notes.push(note.to_owned());
+            Vec::new()
+        }
+        false => settings(one, two, names)?,
+    };
+    found.counts.settings += differences.len() as u64;
+    let tenants = tenants(one, two, scope, found);
+    found.counts.tenants += tenants.len() as u64;
+    let aliases = aliases(one, two, found)?;
+    found.counts.aliases += aliases.len() as u64;
+    differences.extend(tenants);
+    differences.extend(aliases);
+    differences.truncate(limit);
+    found.shown.extend(differences);
+    Ok(())
+}
+
+/// Between ends of equal detail every setting must match. Otherwise a setting that only the more detailed definition
+/// has is a default: newer servers have more settings, and documents of other programs omit defaults.
+fn settings(one: &Seen, two: &Seen, names: &Renames) -> Result<Vec<Difference>> {
+    let renamed = with_names(&one.definition, names)?;
+    let (ours, theirs) = (&renamed, &two.definition);
+    let mut differences = match (is_less_detailed(one, two), is_less_detailed(two, one)) {
+        (true, false) => definition_holds(ours, theirs)?,
+        (false, true) => definition_holds(theirs, ours)?
+            .into_iter()
+            .map(swapped)
+            .collect(),
+        _ => definitions_match(ours, theirs)?,
+    };
+    differences.extend(automation(ours, theirs)?);
+    let mut details: Vec<String> = differences.iter().map(sentence).collect();
+    let (left, right) = (creatable(ours)?.left_out, creatable(theirs)?.left_out);
+    details.extend(left.iter().filter(|it| !right.contains(it)).cloned());
+    details.extend(right.iter().filter(|it| !left.contains(it)).cloned());
+    let setting = |detail: String| Difference::Setting { detail };
+    Ok(details.into_iter().map(setting).collect())
+}
+
+/// True if `one` may omit settings that `two` has.
+fn is_less_detailed(one: &Seen, two: &Seen) -> bool {
+    if one.is_ours() != two.is_ours() {
+        return !one.is_ours();
+    }
+    match (numbers(&one.version), numbers(&two.version)) {
+        (Some(one), Some(two)) => one < two,
+        (one, two) => one.is_none() && two.is_some(),
+    }
+}
+
+fn numbers(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.split(['.', '-']);
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}
+
+fn sentence(difference: &SettingDifference) -> String {
+    let SettingDifference { path, one, two } = difference;
+    format!("{path}: A has {one}, B has {two}")
+}
+
+fn swapped(difference: SettingDifference) -> SettingDifference {
+    let SettingDifference { path, one, two } = difference;
+    SettingDifference {
+        path,
+        one: two,
+        two: one,
+    }
+}
+
+/// Differences in the flags that are switched off when a collection is created and set at the end of a restore.
+fn automation(one: &Definition, two: &Definition) -> Result<Vec<SettingDifference>> {
+    let (one, two) = (one.value()?, two.value()?);
+    let paths = ["autoTenantCreation", "autoTenantActivation"]
+        .map(|flag| format!("/multiTenancyConfig/{flag}"));
+    let is_on = |value: &Value, path: &str| {
+        value
+            .pointer(path)
+            .and_then(Value::as_bool)
+            .unwrap_or(false)
+    };
+    let differing = paths.into_iter().filter_map(|path| {
+        let (one, two) = (is_on(&one, &path), is_on(&two, &path));
+        (one != two).then(|| SettingDifference {
+            path,
+            one: one.into(),
+            two: two.into(),
+        })
+    });
+    Ok(differing.collect())
+}
+
+fn tenants(one: &Seen, two: &Seen, scope: &Scope, found: &mut Comparison) -> Vec<Difference> {
+    let (Some(ours), Some(theirs)) = (&one.tenants, &two.tenants) else {
+        found.notes.push(
+            "tenant states were not compared: the archive of another program has none".to_owned(),
+        );
+        return Vec::new();
+    };
+    let names: BTreeSet<&String> = ours.keys().chain(theirs.keys()).collect();
+    let differing = names
+        .into_iter()
+        .filter(|name| scope.selection.has(&Tenant::named(name)))
+        .filter(|name| ours.get(*name) != theirs.get(*name));
+    differing
+        .map(|name| Difference::Tenant {
+            name: name.clone(),
+            one: ours.get(name).cloned(),
+            two: theirs.get(name).cloned(),
+        })
+        .collect()
+}
+
+/// An alias belongs to one collection of a server, so a copy with another name cannot have the same aliases.
+fn aliases(one: &Seen, two: &Seen, found: &mut Comparison) -> Result<Vec<Difference>> {
+    if one.definition.name()? != two.definition.name()? {
+        if [one, two]
+            .iter()
+            .any(|seen| !seen.aliases.as_ref().is_none_or(BTreeSet::is_empty))
+        {
+            found.notes.push(
+                "aliases were not compared, because the collections have different names"
+                    .to_owned(),
+            );
+        }
+        return Ok(Vec::new());
+    }
+    let (Some(ours), Some(theirs)) = (&one.aliases, &two.aliases) else {
+        match one.is_ours() && two.is_ours() {
+            true => found
+                .left_out
+                .push("aliases, because the key has no permission to list them".to_owned()),
+            false => found.notes.push(
+                "aliases were not compared: the archive of another program has none".to_owned(),
+            ),
+        }
+        return Ok(Vec::new());
+    };
+    let difference = |name: &String, change| Difference::Alias {
+        name: name.clone(),
+        change,
+    };
+    let missing = ours
+        .difference(theirs)
+        .map(|name| difference(name, Change::Missing));
+    let extra = theirs
+        .difference(ours)
+        .map(|name| difference(name, Change::Extra));
+    Ok(missing.chain(extra).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::tests::make;
+    use crate::archive::{Archive, Format};
+    use crate::format::Codec;
+
+    #[test]
+    fn values_are_reported_for_their_own_side_whichever_server_is_newer() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = make(folder.path(), Format::Json, Codec::None, 1, 9);
+        let end = |version: &str, value: u32| {
+            let mut seen = Seen::of_archive(Archive::open(&path).unwrap());
+            seen.version = version.to_owned();
+            let definition = format!(r#"{{"class":"A","setting":{value}}}"#);
+            seen.definition = Definition::parse(definition).unwrap();
+            seen
+        };
+        for (one, two) in [("1.27.0", "1.32.0"), ("1.32.0", "1.27.0")] {
+            let found = settings(&end(one, 1), &end(two, 2), &Renames::default()).unwrap();
+            let detail = "/setting: A has 1, B has 2".to_owned();
+            assert_eq!(found, [Difference::Setting { detail }], "{one} and {two}");
+        }
+    }
+}

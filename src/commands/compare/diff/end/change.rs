@@ -1,0 +1,72 @@
+//! Detects whether a live collection changed during the comparison, by counts before, during and after it.
+
+use std::collections::BTreeMap;
+
+use crate::commands::compare::diff::end::{Holds, Seen};
+use crate::commands::compare::diff::report::EndTally;
+use crate::commands::session::Session;
+use crate::count::{counted, grouped};
+use crate::error::Result;
+use crate::model::Tenant;
+
+impl Seen {
+    /// A note about changes; `None` for an archive, or if all counts are equal.
+    pub async fn changes(&self, session: &Session, read: &EndTally) -> Result<Option<String>> {
+        let Holds::Live(live) = &self.holds else {
+            return Ok(None);
+        };
+        // The objects that are not selected were not counted while they were read.
+        if self.only.selects_objects() {
+            return Ok(None);
+        }
+        let Some(before) = live.counted.get().filter(|counted| !counted.is_empty()) else {
+            return Ok(None);
+        };
+        let tenants: Vec<Tenant> = before.iter().map(|(tenant, _)| tenant.clone()).collect();
+        let count = || live.client.counts_of(&live.name, &tenants);
+        let after = match session.context().policy.run("count objects", count).await {
+            Ok(after) => after,
+            Err(error) if error.is_transient() => return Err(error),
+            // For example, a tenant was deleted or deactivated.
+            Err(error) => {
+                let title = &self.title;
+                return Ok(Some(format!("{title} cannot be counted again: {error}")));
+            }
+        };
+        Ok(changed(&self.title, before, read, &after))
+    }
+}
+
+fn changed(
+    title: &str,
+    before: &[(Tenant, u64)],
+    read: &EndTally,
+    after: &[u64],
+) -> Option<String> {
+    let read: BTreeMap<&Tenant, u64> = read
+        .tenants
+        .iter()
+        .map(|tally| (&tally.tenant, tally.count))
+        .collect();
+    let of_tenants = before.iter().zip(after).map(|((tenant, before), after)| {
+        let read = read.get(tenant).copied().unwrap_or(0);
+        [*before, read, *after]
+    });
+    let changed: Vec<[u64; 3]> = of_tenants
+        .filter(|[before, read, after]| before != read || read != after)
+        .collect();
+    if changed.is_empty() {
+        return None;
+    }
+    let sum = |at: usize| changed.iter().map(|counts| counts[at]).sum();
+    let which = match before {
+        [(tenant, _)] if *tenant == Tenant::NONE => title.to_owned(),
+        _ => format!("{} of {title}", counted(changed.len() as u64, "tenant")),
+    };
+    Some(format!(
+        "{which} changed during the comparison: {} before, {} read, {} afterwards",
+        counted(sum(0), "object"),
+        grouped(sum(1)),
+        grouped(sum(2))
+    ))
+}

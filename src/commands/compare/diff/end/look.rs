@@ -1,0 +1,137 @@
+//! Inspects an end before its objects are read.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::archive::Archive;
+use crate::commands::compare::diff::end::{Holds, Live, Seen};
+use crate::commands::live::identity::Marks;
+use crate::commands::live::identity::first_witnesses;
+use crate::commands::live::lookup;
+use crate::commands::session::Session;
+use crate::error::{Kind, Result};
+use crate::model::{CollectionName, Tenant};
+use crate::pipe::Selection;
+use crate::weaviate::{Client, CollectionSource, ReadPlan, TenantState, TenantStatus, Wanted};
+
+pub(super) async fn look_live(
+    session: &Session,
+    client: Arc<Client>,
+    name: &CollectionName,
+) -> Result<Seen> {
+    let found = lookup::find_to_move(session, &client, name).await?;
+    let policy = session.context().policy;
+    let now = lookup::incarnation(session, &client, name, &found.definition).await?;
+    let states = match found.definition.has_tenants()? {
+        true => Some(policy.run("list tenants", || client.tenants(name)).await?),
+        false => None,
+    };
+    let hides_tenants = states.is_some() && may_hide(session, &client, name).await?;
+    let total = match &states {
+        None => {
+            let count = || client.count(name, &Tenant::NONE);
+            Some(policy.run("count objects", count).await?)
+        }
+        Some(_) => None,
+    };
+    lookup::warn_of_slow_counts(session, &client);
+    let aliases = match policy.run("list aliases", || client.aliases(name)).await {
+        Ok(aliases) => {
+            let look = || client.sees_aliases(name);
+            let sees = policy.run("check the permissions of the key", look).await?;
+            sees.then(|| aliases.into_iter().collect())
+        }
+        // The key may have no permission to list aliases, and older servers have none.
+        Err(error) if error.kind() == Kind::Unauthorised => None,
+        Err(error) => return Err(error),
+    };
+    let (active, inactive) = by_activity(states.as_deref());
+    if let Some(tenant) = active.first() {
+        lookup::confirm_grpc(session, &client, name, tenant).await?;
+    }
+    let plan = ReadPlan::choose(&client, &found.definition, Wanted::Everything)?;
+    let mut marks = Marks::of_shards(now.shards);
+    if marks.need_witnesses() && !active.is_empty() {
+        let (plan, active) = (ReadPlan::PropertiesOverRest, active.clone());
+        let source = CollectionSource::new(client.clone(), name.clone(), active, plan);
+        marks.add(first_witnesses(&policy, &source).await?);
+    }
+    Ok(Seen {
+        title: format!("`{name}` at {}", client.address()),
+        definition: found.definition,
+        version: found.version,
+        tenants: Some(states.iter().flatten().map(live_state).collect()),
+        hides_tenants,
+        aliases,
+        total,
+        only: Selection::default(),
+        holds: Holds::Live(Box::new(Live {
+            client,
+            name: name.clone(),
+            marks,
+            tenants: active,
+            inactive,
+            to_activate: None,
+            tenant_for_all: None,
+            plan,
+            counted: OnceLock::new(),
+        })),
+    })
+}
+
+async fn may_hide(session: &Session, client: &Client, name: &CollectionName) -> Result<bool> {
+    match lookup::check_sees_all_tenants(session, client, name, &[]).await {
+        Ok(()) => Ok(false),
+        Err(error) if error.kind() == Kind::Unauthorised => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
+fn by_activity(states: Option<&[TenantState]>) -> (Vec<Tenant>, Vec<String>) {
+    let Some(states) = states else {
+        return (vec![Tenant::NONE], Vec::new());
+    };
+    let (active, inactive): (Vec<&TenantState>, Vec<&TenantState>) = states
+        .iter()
+        .partition(|tenant| tenant.status == TenantStatus::Hot);
+    (
+        active
+            .iter()
+            .map(|tenant| Tenant::named(&tenant.name))
+            .collect(),
+        inactive.iter().map(|tenant| tenant.name.clone()).collect(),
+    )
+}
+
+fn live_state(tenant: &TenantState) -> (String, String) {
+    (tenant.name.clone(), spelled(tenant.status))
+}
+
+fn spelled(status: TenantStatus) -> String {
+    serde_json::json!(status)
+        .as_str()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+pub(super) fn look_archived(archive: Archive) -> Seen {
+    let header = archive.header();
+    let state = |tenant: &crate::archive::TenantState| {
+        // Versions of the server use different words for the same state, so their meaning is compared.
+        let status: Option<TenantStatus> =
+            serde_json::from_value(tenant.status.clone().into()).ok();
+        let status = status.map_or_else(|| tenant.status.clone(), spelled);
+        (tenant.name.clone(), status)
+    };
+    let is_ours = archive.is_ours();
+    Seen {
+        title: format!("`{}`", archive.path().display()),
+        definition: header.definition.clone(),
+        version: header.weaviate_version.clone(),
+        tenants: is_ours.then(|| archive.tenants().iter().map(state).collect()),
+        hides_tenants: false,
+        aliases: is_ours.then(|| archive.aliases().iter().cloned().collect()),
+        total: Some(archive.object_count()),
+        only: Selection::default(),
+        holds: Holds::Archived(archive),
+    }
+}

@@ -1,0 +1,391 @@
+//! One end of a comparison: a live collection or an archive, inspected before its objects are read.
+
+mod change;
+mod look;
+mod ranges;
+pub(super) mod scope;
+mod selection;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use look::{look_archived, look_live};
+use ranges::{Span, even_ranges, ranges_of, spans_in_order};
+
+use crate::archive::{Archive, Assurance};
+use crate::commands::compare::diff::reading::Feed;
+use crate::commands::compare::diff::report::Comparison;
+use crate::commands::compare::diff::{PAGE, sort};
+use crate::commands::listing::pages::{Pages, ParallelPages};
+use crate::commands::live::assurance::{ReplicaCheck, warn_of_unproven};
+use crate::commands::live::identity::{Doubt, Marks, Same, ask};
+use crate::commands::live::lookup;
+use crate::commands::live::tenants::activation::{ActivatingSource, TenantsToActivate};
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::{Bounds, Tuning};
+use crate::model::{CollectionName, Definition, Tenant};
+use crate::pipe::{Budget, Selection, Source as _};
+use crate::retry::Policy;
+use crate::weaviate::{
+    Client, CollectionSource, Connection, Consistency, ReadPlan, Replicas, Role,
+};
+pub(super) use scope::Scope;
+
+/// For tenants and ranges that are read in parallel.
+const SMALLER_PAGE: Budget = Budget::of(1_000, 2 << 20);
+
+/// An archive costs no request for a page, and a small one stays in the cache of a core.
+const ARCHIVED_PAGE: Budget = Budget::of(1_000, 512 << 10);
+
+const READ: &str = "read a page";
+
+/// One end of a comparison.
+#[derive(Clone, Debug)]
+pub enum End {
+    /// A collection on a server.
+    Collection {
+        /// The server.
+        connection: Box<Connection>,
+        /// Its name.
+        name: CollectionName,
+    },
+    /// An archive, file or folder.
+    Archive(PathBuf),
+}
+
+/// What is known about an end before its objects are read.
+pub(super) struct Seen {
+    pub title: String,
+    pub definition: Definition,
+    /// The server's version, if known.
+    pub version: String,
+    /// Tenants with their states; `None` if the end does not record them.
+    pub tenants: Option<BTreeMap<String, String>>,
+    /// True if the key may be unable to see some tenants.
+    pub hides_tenants: bool,
+    /// Sorted; `None` if they could not be read.
+    pub aliases: Option<BTreeSet<String>>,
+    /// The number of objects, if it is known without reading them.
+    pub total: Option<u64>,
+    /// The ids and filters of the objects that are read at this end.
+    only: Selection,
+    holds: Holds,
+}
+
+enum Holds {
+    Live(Box<Live>),
+    Archived(Archive),
+}
+
+/// A collection on a server.
+struct Live {
+    client: Arc<Client>,
+    name: CollectionName,
+    marks: Marks,
+    tenants: Vec<Tenant>,
+    inactive: Vec<String>,
+    /// Inactive tenants that are activated to be read; they are not in `inactive`.
+    to_activate: Option<TenantsToActivate>,
+    /// The tenant in which the objects of a collection without tenants appear.
+    tenant_for_all: Option<Tenant>,
+    plan: ReadPlan,
+    /// Active tenants with their number of objects before the comparison.
+    counted: OnceLock<Vec<(Tenant, u64)>>,
+}
+
+impl Seen {
+    pub async fn look(session: &Session, end: &End, replicas: &Replicas) -> Result<Self> {
+        match end {
+            End::Collection { connection, name } => {
+                let client = Client::new(connection, Role::Source)?.with_replicas(replicas)?;
+                Seen::of_collection(session, &client, name).await
+            }
+            End::Archive(path) => {
+                let archive = Archive::open_by(path, &session.context().policy)?;
+                for warning in archive.warnings() {
+                    session.warn(&warning);
+                }
+                Ok(Seen::of_archive(archive))
+            }
+        }
+    }
+
+    /// A collection at the server of `client`.
+    pub async fn of_collection(
+        session: &Session,
+        client: &Client,
+        name: &CollectionName,
+    ) -> Result<Self> {
+        // A majority of the replicas is enough for a comparison; the result says so.
+        look_live(session, Arc::new(client.allowing_degraded()?), name).await
+    }
+
+    pub fn of_archive(archive: Archive) -> Self {
+        look_archived(archive)
+    }
+
+    /// False for a document that another program wrote.
+    pub fn is_ours(&self) -> bool {
+        match &self.holds {
+            Holds::Live(_) => true,
+            Holds::Archived(archive) => archive.is_ours(),
+        }
+    }
+
+    /// True for a file of another program that has objects alone.
+    pub fn lacks_definition(&self) -> bool {
+        match &self.holds {
+            Holds::Live(_) => false,
+            Holds::Archived(archive) => archive
+                .foreign()
+                .is_some_and(|foreign| foreign.lacks_definition),
+        }
+    }
+
+    /// Why some replicas were missing, if any.
+    pub fn degraded(&self) -> Option<&str> {
+        match &self.holds {
+            Holds::Live(live) => live.client.degraded(),
+            Holds::Archived(_) => None,
+        }
+    }
+
+    /// The check of a live end's replicas, for the tenants in the scope.
+    pub fn replica_check<'a>(
+        &'a self,
+        session: &'a Session,
+        policy: &'a Policy,
+        scope: &Scope,
+    ) -> Option<ReplicaCheck<'a>> {
+        let Holds::Live(live) = &self.holds else {
+            return None;
+        };
+        let tenants = in_scope(&live.tenants, scope).collect();
+        Some(ReplicaCheck::new(
+            session,
+            policy,
+            &live.client,
+            &live.name,
+            tenants,
+        ))
+    }
+
+    /// Adds to the result that the read of a live end is not proven. It is incomplete if a proof was demanded.
+    pub fn note_unproven(
+        &self,
+        session: &Session,
+        assurance: Assurance,
+        warns: bool,
+        found: &mut Comparison,
+    ) {
+        let Holds::Live(live) = &self.holds else {
+            return;
+        };
+        if warns && assurance == Assurance::Unproven {
+            warn_of_unproven(session, &live.client, &live.name);
+        }
+        found.notes.push(format!("{}: {assurance}", self.title));
+        if live.client.replicas().consistency == Consistency::All {
+            found.left_out.push(format!(
+                "objects that only other replicas of {} may have",
+                self.title
+            ));
+        }
+    }
+
+    /// Allows the comparison to activate these tenants, if they are inactive.
+    pub fn allow_activation(&mut self, mut to_activate: TenantsToActivate) {
+        if let Holds::Live(live) = &mut self.holds {
+            let is_allowed = |name: &String| to_activate.tenants.contains(&Tenant::named(name));
+            let (allowed, inactive) = std::mem::take(&mut live.inactive)
+                .into_iter()
+                .partition(is_allowed);
+            let allowed: Vec<String> = allowed;
+            to_activate.tenants = allowed.iter().map(|name| Tenant::named(name)).collect();
+            live.inactive = inactive;
+            live.to_activate = Some(to_activate).filter(|_| !allowed.is_empty());
+        }
+    }
+
+    /// Shows the objects of a live collection without tenants in this tenant.
+    pub fn show_in(&mut self, tenant: Tenant) {
+        if let Holds::Live(live) = &mut self.holds {
+            live.tenant_for_all = Some(tenant);
+        }
+    }
+
+    pub fn archive(&self) -> Option<&Archive> {
+        match &self.holds {
+            Holds::Live(_) => None,
+            Holds::Archived(archive) => Some(archive),
+        }
+    }
+
+    /// Inactive tenants that may not be activated and so cannot be read.
+    pub fn inactive(&self) -> &[String] {
+        match &self.holds {
+            Holds::Live(live) => &live.inactive,
+            Holds::Archived(_) => &[],
+        }
+    }
+
+    /// The ranges of keys in which this end and another are compared at the same time. Only an archive knows where to cut
+    /// them, and only a collection can start at any key.
+    pub fn ranges_with(&self, other: &Seen, tuning: &Tuning) -> Vec<Bounds> {
+        let spans = match (&self.holds, &other.holds) {
+            (Holds::Archived(archive), Holds::Live(live))
+            | (Holds::Live(live), Holds::Archived(archive))
+                if live.to_activate.is_none() && live.tenant_for_all.is_none() =>
+            {
+                spans_in_order(archive)
+            }
+            _ => None,
+        };
+        even_ranges(&spans.unwrap_or_default(), tuning)
+    }
+
+    /// The objects of each range in the order of their keys. An archive known to be `unsorted` is sorted first, and has a
+    /// single range.
+    pub async fn feeds(
+        &self,
+        session: &Session,
+        scope: &Scope,
+        ranges: &[Bounds],
+        unsorted: bool,
+    ) -> Result<Vec<Feed>> {
+        let policy = session.context().policy;
+        let selection = self.selection_within(&scope.selection);
+        match &self.holds {
+            Holds::Live(live) => {
+                let selection = Selection {
+                    tenants: None,
+                    ..selection
+                };
+                let feeds = live.feeds(scope, selection, ranges, &policy).await;
+                lookup::warn_of_slow_counts(session, &live.client);
+                feeds
+            }
+            Holds::Archived(archive) => {
+                let source = Arc::new(archive.source().only(selection));
+                let pages = |lanes| Pages::of(&policy, READ, source.clone(), lanes, ARCHIVED_PAGE);
+                let Some(spans) = spans_in_order(archive).filter(|_| !unsorted) else {
+                    let doing = format!("sort the objects of {}", self.title);
+                    session.reporter.event(&Event::Stage { doing: &doing });
+                    let sorted = sort::sorted(pages(source.lanes()), &session.state).await?;
+                    return Ok(vec![Feed::Sorted(sorted)]);
+                };
+                let lane = |span: &Span<'_>| Bounds::Frames {
+                    from: span.unit,
+                    to: span.unit + 1,
+                };
+                let feed = |(range, number): (&Bounds, _)| {
+                    let within = spans.iter().filter(|span| range.has(span.last));
+                    Feed::Archived(pages(within.map(lane).collect()).one_of(1, number))
+                };
+                Ok(ranges.iter().zip(0..).map(feed).collect())
+            }
+        }
+    }
+
+    /// Checks that the collection was not deleted or re-created while it was read. Returns a note if that is uncertain.
+    pub async fn check_identity(&self, session: &Session) -> Result<Option<String>> {
+        let Holds::Live(live) = &self.holds else {
+            return Ok(None);
+        };
+        let policy = session.context().policy;
+        match ask(&policy, &live.client, &live.name, &live.marks).await? {
+            Same::Yes(_) => Ok(None),
+            // The collection was empty.
+            Same::Unknown(Doubt::NoMarks(_)) => Ok(None),
+            Same::Unknown(doubt) => Ok(Some(format!("{}: {doubt}", self.title))),
+            Same::No(why) => Err(Error::new(
+                Kind::SourceRefused,
+                format!("{why} while it was read"),
+            )
+            .with_hint("compare again")),
+        }
+    }
+}
+
+impl Live {
+    async fn feeds(
+        &self,
+        scope: &Scope,
+        selection: Selection,
+        ranges: &[Bounds],
+        policy: &Policy,
+    ) -> Result<Vec<Feed>> {
+        let inactive: BTreeSet<Tenant> = match &self.to_activate {
+            Some(to_activate) => in_scope(&to_activate.tenants, scope).collect(),
+            None => BTreeSet::new(),
+        };
+        let active: Vec<Tenant> = in_scope(&self.tenants, scope).collect();
+        let all = active.iter().chain(&inactive).cloned().collect();
+        let counts = self.count(policy, &active).await?;
+        let of_tenants = ranges_of(&counts);
+        let source = self.source(scope, all, counts).only(selection);
+        let Some(to_activate) = self.to_activate.as_ref().filter(|_| !inactive.is_empty()) else {
+            let source = Arc::new(source);
+            if ranges.len() == 1 && of_tenants.len() > 1 {
+                let pages = ParallelPages::of(policy, READ, &source, of_tenants, SMALLER_PAGE);
+                return Ok(vec![Feed::Tenants(pages)]);
+            }
+            let most = if ranges.len() == 1 {
+                PAGE
+            } else {
+                SMALLER_PAGE
+            };
+            let feed = |(range, number): (&Bounds, _)| {
+                let pages = Pages::of(policy, READ, source.clone(), vec![range.clone()], most);
+                Feed::Live(pages.one_of(ranges.len(), number))
+            };
+            return Ok(ranges.iter().zip(0..).map(feed).collect());
+        };
+        let (client, folder) = (self.client.clone(), to_activate.folder.clone());
+        let all: Vec<Tenant> = active.into_iter().chain(inactive.iter().cloned()).collect();
+        let source =
+            ActivatingSource::new(source, client, folder, self.name.clone(), &all, &inactive);
+        let pages = Pages::of(policy, READ, Arc::new(source), ranges.to_vec(), PAGE);
+        Ok(vec![Feed::Activated(pages)])
+    }
+
+    /// Counts the tenants. One request counts a hundred of them, and a known count saves a request when a tenant is
+    /// read.
+    async fn count(&self, policy: &Policy, active: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+        let count = || self.client.counts_of(&self.name, active);
+        let counts = policy.run("count objects", count).await?;
+        let counts: Vec<(Tenant, u64)> = active.iter().cloned().zip(counts).collect();
+        // If everything is read a second time, the first count remains.
+        let _ = self.counted.set(counts.clone());
+        Ok(counts)
+    }
+
+    fn source(
+        &self,
+        scope: &Scope,
+        all: Vec<Tenant>,
+        counts: Vec<(Tenant, u64)>,
+    ) -> CollectionSource {
+        let plan = match scope.selection.without_vectors {
+            false => self.plan,
+            true => ReadPlan::PropertiesOverRest,
+        };
+        let (client, name) = (self.client.clone(), self.name.clone());
+        CollectionSource::new(client, name, all, plan)
+            .counted(counts)
+            .shown_in(self.tenant_for_all.clone())
+    }
+}
+
+fn in_scope<'a>(
+    tenants: impl IntoIterator<Item = &'a Tenant>,
+    scope: &Scope,
+) -> impl Iterator<Item = Tenant> {
+    let tenants = tenants
+        .into_iter()
+        .filter(|tenant| scope.objects && scope.has(tenant));
+    tenants.cloned()
+}

@@ -1,0 +1,257 @@
+//! What is compared: the tenants, vectors and objects that both ends can have.
+
+use std::collections::BTreeSet;
+
+use crate::archive::{Archive, Contents, Selection};
+use crate::commands::compare::diff::end::Seen;
+use crate::commands::compare::diff::report::EndTally;
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::model::Tenant;
+
+/// What is compared: the tenants, vectors and objects that both ends can have.
+#[derive(Clone, Debug)]
+pub(in crate::commands::compare::diff) struct Scope {
+    /// The tenants and vectors that are read at both ends.
+    pub selection: Selection,
+    /// Tenants that are left out.
+    without: BTreeSet<String>,
+    pub objects: bool,
+    /// What an archive was not meant to hold, one sentence fragment each.
+    pub narrowed: Vec<String>,
+    /// Inactive tenants that are left out, one sentence fragment per end.
+    pub inactive: Vec<String>,
+}
+
+impl Default for Scope {
+    /// Compares everything.
+    fn default() -> Self {
+        Scope {
+            selection: Selection::default(),
+            without: BTreeSet::new(),
+            objects: true,
+            narrowed: Vec::new(),
+            inactive: Vec::new(),
+        }
+    }
+}
+
+impl Scope {
+    /// The part of `selection` that both ends can have. Inactive tenants are left out if `skip_inactive`, otherwise
+    /// refused.
+    pub fn of(one: &Seen, two: &Seen, selection: &Selection, skip_inactive: bool) -> Result<Self> {
+        let mut scope = Scope {
+            selection: selection.of_both_ends(),
+            ..Scope::default()
+        };
+        for (seen, other) in [(one, two), (two, one)] {
+            scope.narrow_to_archived(seen, other);
+        }
+        for (seen, other) in [(one, two), (two, one)] {
+            scope.narrow_to_seen(seen, other)?;
+        }
+        let inactive = [scope.inactive_of(one), scope.inactive_of(two)];
+        for (seen, inactive) in [one, two].into_iter().zip(inactive) {
+            scope.leave_inactive_out(seen, inactive, skip_inactive)?;
+        }
+        Ok(scope)
+    }
+
+    pub fn has(&self, tenant: &Tenant) -> bool {
+        self.selection.has(tenant) && !self.without.contains(tenant.as_str())
+    }
+
+    /// Leaves out what an archive was not meant to hold. If both archives leave out the same, that is not reported.
+    fn narrow_to_archived(&mut self, seen: &Seen, other: &Seen) {
+        let Some(archive) = seen.archive() else {
+            return;
+        };
+        let other = other.archive();
+        let options = &archive.header().options;
+        if let Some(selected) = archive.selected_tenants() {
+            if other.and_then(Archive::selected_tenants) != Some(selected) {
+                self.narrow(format!(
+                    "tenants other than the {} in {}",
+                    counted(selected.len() as u64, "tenant"),
+                    seen.title
+                ));
+            }
+            self.selection.narrow(selected);
+        }
+        let others = other.map(|other| &other.header().options);
+        if let Some(filter) = &options.filter
+            && others.and_then(|other| other.filter.as_ref()) != Some(filter)
+        {
+            self.narrow(format!(
+                "objects that do not match `{filter}`, the filter of {}",
+                seen.title
+            ));
+        }
+        if !options.ids.is_empty() && others.is_none_or(|other| other.ids != options.ids) {
+            self.narrow(format!(
+                "objects with other ids than those that {} was made of",
+                seen.title
+            ));
+        }
+        if !options.properties.is_empty() {
+            if others.is_none_or(|other| other.properties != options.properties) {
+                self.narrow(format!(
+                    "properties other than {}, which are not in {}",
+                    options.properties.join(", "),
+                    seen.title
+                ));
+            }
+            let is_common = |name: &&String| self.selection.has_property(name);
+            let names = options.properties.iter().filter(is_common);
+            self.selection.properties = Some(names.cloned().collect());
+        }
+        if !options.skipped_tenants.is_empty() {
+            self.narrow(format!(
+                "{} inactive when {} was made",
+                counted(options.skipped_tenants.len() as u64, "tenant"),
+                seen.title
+            ));
+            self.without.extend(options.skipped_tenants.iter().cloned());
+        }
+        if !options.vectors {
+            self.selection.without_vectors = true;
+            if other.is_none_or(|other| other.header().options.vectors) {
+                self.narrow(format!("vectors, which are not in {}", seen.title));
+            }
+        }
+        if archive.header().contents == Contents::SchemaOnly {
+            self.objects = false;
+            self.narrow(format!("objects, which are not in {}", seen.title));
+        }
+    }
+
+    /// Leaves out tenants that the key may be unable to see, because they cannot be reported as missing.
+    fn narrow_to_seen(&mut self, seen: &Seen, other: &Seen) -> Result<()> {
+        if !seen.hides_tenants {
+            return Ok(());
+        }
+        let there = seen.tenants.iter().flatten().map(|(name, _)| name);
+        let there: BTreeSet<&String> = there.collect();
+        let wanted = other.tenants.iter().flatten().map(|(name, _)| name);
+        let mut wanted = wanted.filter(|name| self.has(&Tenant::named(name)));
+        if let Some(hidden) = wanted.find(|name| !there.contains(name)) {
+            return Err(Error::new(
+                Kind::Unauthorised,
+                format!("the key lacks the permission read_tenants for some tenants of {}, so `{hidden}` may be hidden", seen.title),
+            )
+            .with_hint("grant the key read_tenants on all tenants"));
+        }
+        if self.selection.tenants.is_none() {
+            self.narrow(format!(
+                "tenants of {} that the key has no permission to see, if there are any",
+                seen.title
+            ));
+        }
+        Ok(())
+    }
+
+    /// A note if no object was read from an archive that holds objects or left tenants out, because then nothing was
+    /// compared. No note if the archive's table of contents says that the selected tenants are empty.
+    pub fn unread(&self, seen: &Seen, read: &EndTally) -> Option<String> {
+        let archive = seen.archive().filter(|_| read.objects == 0)?;
+        let skipped = archive.header().options.skipped_tenants.iter();
+        let skipped = skipped.filter(|name| self.selection.has(&Tenant::named(name)));
+        let is_told = match (archive.object_count(), skipped.count()) {
+            (0, skipped) => skipped == 0,
+            _ => self.is_told_to_be_empty(archive),
+        };
+        let (objects, title) = (counted(archive.object_count(), "object"), &seen.title);
+        (!is_told).then(|| format!("the {objects} in {title}"))
+    }
+
+    fn is_told_to_be_empty(&self, archive: &Archive) -> bool {
+        let (Some(selected), Some(trailer)) = (&self.selection.tenants, archive.trailer()) else {
+            return false;
+        };
+        let named: BTreeSet<Tenant> = archive
+            .tenants()
+            .iter()
+            .map(|tenant| Tenant::named(&tenant.name))
+            .collect();
+        let entries = trailer.integrity.tenants.iter();
+        let mut filled = entries.filter(|entry| entry.count > 0);
+        !selected.is_empty()
+            && selected.is_subset(&named)
+            && !filled.any(|entry| selected.contains(&entry.tenant))
+    }
+
+    fn narrow(&mut self, what: String) {
+        self.narrowed.push(what);
+    }
+
+    fn inactive_of(&self, seen: &Seen) -> Vec<String> {
+        let inactive = seen.inactive().iter();
+        let is_wanted = |name: &&String| self.objects && self.has(&Tenant::named(name));
+        inactive.filter(is_wanted).cloned().collect()
+    }
+
+    fn leave_inactive_out(&mut self, seen: &Seen, inactive: Vec<String>, skip: bool) -> Result<()> {
+        if inactive.is_empty() {
+            return Ok(());
+        }
+        let count = counted(inactive.len() as u64, "inactive tenant");
+        if !skip {
+            return Err(Error::new(
+                Kind::SourceRefused,
+                format!("{} has {count}, whose objects cannot be read", seen.title),
+            )
+            .with_kept("nothing was changed")
+            .with_hint(
+                "activate them first, or pass --skip-inactive to leave them out of the comparison",
+            ));
+        }
+        self.inactive.push(format!("{count} of {}", seen.title));
+        self.without.extend(inactive);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::Format;
+    use crate::archive::tests::make;
+    use crate::format::Codec;
+
+    fn scope_of(tenants: Option<&[Tenant]>) -> Scope {
+        let tenants = tenants.map(|tenants| tenants.iter().cloned().collect());
+        Scope {
+            selection: Selection {
+                tenants,
+                ..Selection::default()
+            },
+            ..Scope::default()
+        }
+    }
+
+    #[test]
+    fn an_archive_whose_objects_were_not_read_is_reported() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = make(folder.path(), Format::Json, Codec::None, 30, 9);
+        let seen = Seen::of_archive(Archive::open(&path).unwrap());
+        let none = EndTally::named("none");
+        let some = EndTally {
+            objects: 1,
+            ..EndTally::named("some")
+        };
+        // The table of contents names only the tenant `a`, which holds objects.
+        for tenants in [
+            None,
+            Some(&[][..]),
+            Some(&[Tenant::named("a*")]),
+            Some(&[Tenant::named("a")]),
+        ] {
+            let scope = scope_of(tenants);
+            assert!(scope.unread(&seen, &none).is_some(), "{tenants:?}");
+            assert!(scope.unread(&seen, &some).is_none(), "{tenants:?}");
+        }
+        let path = make(folder.path(), Format::Jsonl, Codec::None, 0, 9);
+        let empty = Seen::of_archive(Archive::open(&path).unwrap());
+        assert!(scope_of(None).unread(&empty, &none).is_none());
+    }
+}

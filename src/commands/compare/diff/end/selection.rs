@@ -1,0 +1,78 @@
+//! An archive of a part of a collection is compared with the same part of the other end.
+
+use std::collections::BTreeSet;
+
+use crate::commands::compare::diff::end::Seen;
+use crate::commands::listing::reconcile;
+use crate::error::{Kind, Result};
+use crate::model::{Filter, IdSet};
+use crate::pipe::Selection;
+use crate::retry::Policy;
+use crate::weaviate::with_properties;
+
+impl Seen {
+    /// Reads only objects and properties that the archive at the other end was made of. `ids` are those that the backup
+    /// selected, if they are known; otherwise those in the archive are used.
+    pub async fn select_like(
+        &mut self,
+        other: &Seen,
+        ids: Option<&IdSet>,
+        policy: &Policy,
+    ) -> Result<()> {
+        let Some(archive) = other.archive() else {
+            return Ok(());
+        };
+        let wanted = &archive.header().options;
+        let own = self.archive().map(|own| own.header().options.clone());
+        let own = own.unwrap_or_default();
+        if let Some(text) = wanted
+            .filter
+            .as_ref()
+            .filter(|text| own.filter.as_ref() != Some(*text))
+        {
+            let filter = Filter::new(text, &self.definition).map_err(|error| {
+                error
+                    .within(format_args!(
+                        "the filter of {} does not fit {}",
+                        other.title, self.title
+                    ))
+                    .with_kind(Kind::Incompatible)
+            })?;
+            self.only.filters.push(filter);
+        }
+        if !wanted.ids.is_empty() && wanted.ids != own.ids {
+            self.only.ids = Some(match ids {
+                Some(ids) => ids.clone(),
+                None => IdSet::of(Vec::from_iter(
+                    reconcile::ids(policy, &archive.source()).await?,
+                )),
+            });
+        }
+        if !wanted.properties.is_empty() {
+            let names: BTreeSet<String> = wanted.properties.iter().cloned().collect();
+            self.definition = with_properties(&self.definition, &names)?;
+        }
+        if self.only.selects_objects() {
+            self.total = None;
+        }
+        Ok(())
+    }
+
+    /// Reads only the objects that `selection` selects by their ids and contents.
+    pub fn select(&mut self, selection: &Selection) {
+        self.only.ids.clone_from(&selection.ids);
+        self.only.filters.clone_from(&selection.filters);
+        if selection.selects_objects() {
+            self.total = None;
+        }
+    }
+
+    /// What is read at this end: the scope of the comparison, and of these objects only those that are selected here.
+    pub(super) fn selection_within(&self, scope: &Selection) -> Selection {
+        Selection {
+            ids: self.only.ids.clone(),
+            filters: self.only.filters.clone(),
+            ..scope.clone()
+        }
+    }
+}

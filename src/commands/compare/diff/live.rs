@@ -1,0 +1,415 @@
+//! Compares an archive with a live collection: `verify --live`, and the last step of a backup or a restore.
+//!
+//! A collection keeps changing. A difference with a known reason (the object is newer than the backup, or was rejected
+//! and is on record) is counted by that reason and is not a loss.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::end::{End, Seen};
+use super::merge::{Computed, Judge, Judgement};
+use super::{DiffRequest, Everything, Wanted, compare};
+use crate::archive::{Archive, Selection};
+use crate::commands::compare::diff::report::{Change, Comparison};
+use crate::commands::inventory::reading::ArchivesInUse;
+use crate::commands::live::obligations::blocked_writes;
+use crate::commands::live::tenants::activation::TenantsToActivate;
+use crate::commands::session::Session;
+use crate::count::{counted, grouped};
+use crate::error::{Error, Kind, Result};
+use crate::format::Digest;
+use crate::job::Verdict;
+use crate::model::{CollectionName, Definition, IdSet, Key, Renames, Times};
+use crate::weaviate::{Client, Replicas, with_names};
+
+/// The maximum number of differences that are listed at the end of a job.
+pub(super) const NAMED: usize = 10;
+
+/// Compares an archive with a live collection, limited to what the archive was meant to hold.
+pub async fn verify_live(
+    session: &Session,
+    archive: &Path,
+    live: &End,
+    skip_inactive: bool,
+    limit: usize,
+) -> Result<Comparison> {
+    let request = DiffRequest {
+        one: End::Archive(archive.to_owned()),
+        two: live.clone(),
+        limit,
+        skip_inactive,
+    };
+    verify_cluster(session, &request, &Replicas::default()).await
+}
+
+/// Like [`verify_live`] for a request whose first end is the archive, with the options for the replicas of the second.
+pub(crate) async fn verify_cluster(
+    session: &Session,
+    request: &DiffRequest,
+    replicas: &Replicas,
+) -> Result<Comparison> {
+    let End::Archive(path) = &request.one else {
+        return Err(Error::new(Kind::Usage, "only an archive can be verified"));
+    };
+    let archive = Archive::open_by(path, &session.context().policy)?;
+    // The check for damage before has reported that nothing can be written there.
+    let _in_use = ArchivesInUse::of_comparison([&archive])?;
+    let one = Seen::of_archive(archive);
+    let mut two = Seen::look(session, &request.two, replicas).await?;
+    let policy = session.context().policy;
+    two.select_like(&one, None, &policy).await?;
+    let wanted = Wanted {
+        limit: request.limit,
+        skip_inactive: request.skip_inactive,
+        selection: Selection::default(),
+        is_archive_the_measure: true,
+        is_definition_compared: true,
+        renames: None,
+        is_change_told: true,
+    };
+    compare(session, one, two, &wanted, &Everything).await
+}
+
+/// Compares the archive with the current collection. Activates the tenants in `to_activate` to read them.
+pub(crate) async fn verify_backup(
+    session: &Session,
+    archive: Archive,
+    client: &Client,
+    since: SinceBackup,
+    to_activate: TenantsToActivate,
+) -> Result<Comparison> {
+    let name = archive.header().collection.clone();
+    let one = Seen::of_archive(archive);
+    let mut two = Seen::of_collection(session, client, &name).await?;
+    // A clear that follows may still block writes.
+    two.definition = blocked_writes::before(&to_activate.folder, two.definition)?;
+    two.allow_activation(to_activate);
+    let policy = session.context().policy;
+    two.select_like(&one, since.ids.as_ref(), &policy).await?;
+    let wanted = Wanted {
+        limit: NAMED,
+        // A tenant that became inactive since then is reported as not compared, so the result is incomplete.
+        skip_inactive: true,
+        selection: Selection::default(),
+        is_archive_the_measure: true,
+        is_definition_compared: true,
+        renames: None,
+        is_change_told: false,
+    };
+    compare(session, one, two, &wanted, &since).await
+}
+
+/// The part of an archive that a restore wrote, and where.
+pub(crate) struct RestoredPart<'a> {
+    pub archive: Archive,
+    /// What the job restored from the archive.
+    pub selection: Selection,
+    /// The definition of the restored collection.
+    pub definition: Definition,
+    pub client: &'a Client,
+    pub name: &'a CollectionName,
+    /// The new names of all collections that were restored together, including this one.
+    pub renames: Renames,
+    /// The objects that the server rejected.
+    pub rejected: BTreeSet<Key>,
+    /// True if the collection may hold other objects, too.
+    pub merged: bool,
+    /// True if existing objects that differ may have been kept.
+    pub keeps: bool,
+}
+
+/// Compares the restored objects with the archive, before activated tenants are deactivated.
+pub(crate) async fn verify_restore(
+    session: &Session,
+    part: RestoredPart<'_>,
+) -> Result<Comparison> {
+    verify_restore_activating(session, part, None).await
+}
+
+/// Like [`verify_restore`]. Activates the tenants in `to_activate` to read them.
+pub(crate) async fn verify_restore_activating(
+    session: &Session,
+    mut part: RestoredPart<'_>,
+    to_activate: Option<TenantsToActivate>,
+) -> Result<Comparison> {
+    let judge = Restored {
+        rejected: std::mem::take(&mut part.rejected),
+        merged: part.merged,
+        keeps: part.keeps,
+        computed: Computed {
+            names: part.definition.computed_vectors()?,
+            is_target_first: false,
+        },
+    };
+    compare_restored(session, part, &judge, to_activate).await
+}
+
+async fn compare_restored(
+    session: &Session,
+    part: RestoredPart<'_>,
+    judge: &dyn Judge,
+    to_activate: Option<TenantsToActivate>,
+) -> Result<Comparison> {
+    let mut one = Seen::of_archive(part.archive);
+    // The objects in the archive refer to the old names.
+    one.definition = with_names(&part.definition, &part.renames.reversed())?;
+    one.select(&part.selection);
+    let mut two = Seen::of_collection(session, part.client, part.name).await?;
+    if let Some(to_activate) = to_activate {
+        two.allow_activation(to_activate);
+    }
+    let wanted = Wanted {
+        limit: NAMED,
+        skip_inactive: true,
+        selection: part.selection,
+        is_archive_the_measure: true,
+        // The restore checks the definition before the data, and states and aliases afterwards.
+        is_definition_compared: false,
+        renames: Some(part.renames),
+        is_change_told: false,
+    };
+    compare(session, one, two, &wanted, judge).await
+}
+
+/// True if the archive holds every object of the collection, unchanged.
+pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Result<bool> {
+    let found = compare_restored(session, part, &Part, None).await?;
+    Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
+}
+
+struct Part;
+
+impl Judge for Part {
+    fn judge(&self, change: Change, _: &Key, _: Option<Times>) -> Judgement {
+        match change {
+            Change::Missing => Judgement::Ignored,
+            _ => Judgement::Differs,
+        }
+    }
+}
+
+/// Turns errors about a source into errors about a target: the comparison reads a collection that the restore writes.
+pub(crate) fn of_target(error: Error) -> Error {
+    match error.kind() {
+        Kind::SourceRefused => error.with_kind(Kind::TargetRefused),
+        _ => error,
+    }
+}
+
+/// Objects with this reason are only in the archive; objects with any other reason are only in the collection, or
+/// differ.
+pub(crate) const DELETED_SINCE: &str = "objects deleted after the start of the backup";
+
+/// True if an object was created since then. If only matching objects are read, an older one may match only since it was
+/// changed.
+pub(super) fn is_new(times: Times, since: i64, is_filtered: bool) -> bool {
+    times.created >= since || is_filtered && times.updated >= since
+}
+
+/// What is known about the backup that is compared.
+pub(crate) struct SinceBackup {
+    /// The ids that it selected.
+    pub ids: Option<IdSet>,
+    /// True if it selected objects by a filter.
+    pub is_filtered: bool,
+    /// The objects that the backup could not read.
+    pub rejected: BTreeSet<Key>,
+    /// When the backup started, in Unix milliseconds by the server's clock.
+    pub started: i64,
+}
+
+/// The error for a collection that was deleted or re-created after the backup: a comparison would prove nothing.
+pub(crate) fn another_life(why: &str) -> Error {
+    Error::new(Kind::SourceRefused, why.to_owned())
+}
+
+impl SinceBackup {
+    /// Why a difference is no loss, if it is none.
+    pub fn explanation(
+        &self,
+        change: Change,
+        key: &Key,
+        times: Option<Times>,
+    ) -> Option<&'static str> {
+        match self.judge(change, key, times) {
+            Judgement::Explained(why) => Some(why),
+            Judgement::Differs | Judgement::Ignored => None,
+        }
+    }
+}
+
+impl Judge for SinceBackup {
+    fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
+        let times = times.unwrap_or_default();
+        match change {
+            Change::Missing => Judgement::Explained(DELETED_SINCE),
+            Change::Extra if self.rejected.contains(key) => {
+                Judgement::Explained("objects that the backup could not read")
+            }
+            Change::Extra if is_new(times, self.started, self.is_filtered) => {
+                Judgement::Explained("objects added after the start of the backup")
+            }
+            Change::Different if times.updated >= self.started => {
+                Judgement::Explained("objects changed after the start of the backup")
+            }
+            _ => Judgement::Differs,
+        }
+    }
+}
+
+pub(super) const KEPT: &str = "existing objects that differ and were kept because of --on-conflict";
+
+struct Restored {
+    computed: Computed,
+    rejected: BTreeSet<Key>,
+    merged: bool,
+    keeps: bool,
+}
+
+impl Judge for Restored {
+    fn computed(&self) -> Option<&Computed> {
+        Some(&self.computed)
+    }
+
+    fn judge(&self, change: Change, key: &Key, _: Option<Times>) -> Judgement {
+        match change {
+            Change::Extra if self.merged => Judgement::Ignored,
+            Change::Missing | Change::Different if self.rejected.contains(key) => {
+                Judgement::Explained("objects that the server rejected")
+            }
+            Change::Different if self.keeps => Judgement::Explained(KEPT),
+            _ => Judgement::Differs,
+        }
+    }
+}
+
+impl Comparison {
+    /// Different if an object is missing or wrong. Incomplete if anything else differs, because nobody can tell when it
+    /// changed, or if something was not compared.
+    pub(crate) fn verdict_of_job(&self) -> Verdict {
+        let counts = &self.counts;
+        let is_whole =
+            counts.differences() == 0 && counts.unreadable == 0 && self.left_out.is_empty();
+        match (counts.objects(), is_whole) {
+            (0, true) => Verdict::Complete,
+            (0, false) => Verdict::Incomplete,
+            _ => Verdict::Different,
+        }
+    }
+
+    /// The findings as sentence fragments, listed differences first.
+    pub(crate) fn sentences(&self) -> Vec<String> {
+        let counts = &self.counts;
+        let mut sentences: Vec<String> = self
+            .shown
+            .iter()
+            .map(|difference| {
+                let [one, two] = self.ends;
+                format!("{one} (A) and {two} (B) differ: {difference}")
+            })
+            .collect();
+        let more = counts.differences().saturating_sub(self.shown.len() as u64);
+        if more > 0 {
+            sentences.push(format!("and {}", counted(more, "more difference")));
+        }
+        let explained = counts.explained.iter();
+        sentences.extend(explained.map(|(why, count)| format!("{why}: {}", grouped(*count))));
+        if counts.unreadable > 0 {
+            sentences.push(format!(
+                "not compared: {}",
+                counted(counts.unreadable, "unreadable object")
+            ));
+        }
+        let left_out = self.left_out.iter();
+        sentences.extend(left_out.map(|what| format!("not compared: {what}")));
+        sentences
+    }
+
+    /// The member of a job's report.
+    pub(crate) fn report(&self) -> Value {
+        let tenants = self.two.tenants.iter().map(|tally| {
+            json!({"tenant": tally.tenant, "count": tally.count, "digest": Digest(tally.digest).to_string()})
+        });
+        let counts = &self.counts;
+        json!({
+            "objects": self.two.objects, "digest": self.two.digest.to_string(),
+            "differences": counts.differences(), "missing": counts.missing, "extra": counts.extra,
+            "different": counts.different, "unreadable": counts.unreadable, "explained": counts.explained,
+            "left_out": self.left_out, "tenants": tenants.collect::<Vec<Value>>(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::ObjectId;
+
+    fn verdict(
+        judge: &dyn Judge,
+        change: Change,
+        id: u128,
+        times: Option<(i64, i64)>,
+    ) -> &'static str {
+        let times = times.map(|(created, updated)| Times { created, updated });
+        match judge.judge(change, &Key::of(ObjectId::from_u128(id)), times) {
+            Judgement::Differs => "differs",
+            Judgement::Explained(_) => "explained",
+            Judgement::Ignored => "ignored",
+        }
+    }
+
+    #[test]
+    fn only_objects_newer_than_the_backup_and_rejected_objects_are_explained() {
+        let rejected = BTreeSet::from([Key::of(ObjectId::from_u128(9))]);
+        let judge = SinceBackup {
+            ids: None,
+            is_filtered: false,
+            rejected,
+            started: 1_000,
+        };
+        for (change, id, times, expected) in [
+            (Change::Extra, 1, Some((999, 2_000)), "differs"),
+            (Change::Extra, 1, Some((1_000, 2_000)), "explained"),
+            (Change::Extra, 9, Some((1, 1)), "explained"),
+            (Change::Extra, 1, Some((0, 0)), "differs"),
+            (Change::Different, 1, Some((1, 999)), "differs"),
+            (Change::Different, 1, Some((1, 1_000)), "explained"),
+            (Change::Different, 9, Some((1, 999)), "differs"),
+            (Change::Missing, 1, None, "explained"),
+            (Change::RepeatedInOne, 1, None, "differs"),
+        ] {
+            assert_eq!(
+                verdict(&judge, change, id, times),
+                expected,
+                "{change} {id} {times:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn after_a_restore_only_rejected_objects_are_explained() {
+        let judge = |merged| Restored {
+            rejected: BTreeSet::from([Key::of(ObjectId::from_u128(9))]),
+            merged,
+            keeps: false,
+            computed: Computed::default(),
+        };
+        for (merged, change, id, expected) in [
+            (false, Change::Missing, 1, "differs"),
+            (true, Change::Missing, 1, "differs"),
+            (true, Change::Different, 1, "differs"),
+            (false, Change::Missing, 9, "explained"),
+            (false, Change::Extra, 9, "differs"),
+            (true, Change::Extra, 1, "ignored"),
+        ] {
+            assert_eq!(
+                verdict(&judge(merged), change, id, None),
+                expected,
+                "{merged} {change} {id}"
+            );
+        }
+    }
+}

@@ -1,0 +1,430 @@
+//! Merges two ends by tenant and id. Reads every object of both ends once and holds two pages of each in memory.
+//!
+//! Objects are compared by the hashes of their canonical forms. Only objects that differ and are shown are parsed to
+//! find the differing parts, one page at a time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::reading::{HashedPage, Reading, Stop};
+use crate::archive::Selection;
+use crate::commands::compare::diff::report::{Change, Counts, Difference, MAX_LISTED_PARTS};
+use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
+use crate::error::Result;
+use crate::event::{Event, Reporter};
+use crate::format::{ContentCollector, ObjectContent, Part, Shape, Tallies};
+use crate::model::{Key, Times};
+
+/// How a difference between two objects counts.
+pub(super) enum Judgement {
+    Differs,
+    /// It has a known reason and is counted by that reason.
+    Explained(&'static str),
+    /// It does not matter for this comparison.
+    Ignored,
+}
+
+/// Decides how differences between objects count.
+pub(super) trait Judge: Sync {
+    /// `times` are those of the object at the second end, if it exists there.
+    fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement;
+
+    /// Like [`Judge::judge`], with the times at both ends.
+    fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
+        self.judge(change, key, times[1])
+    }
+
+    /// Vectors that only one end needs to have.
+    fn computed(&self) -> Option<&Computed> {
+        None
+    }
+}
+
+/// The vectors that the modules of a target compute for objects that arrive without them.
+#[derive(Default)]
+pub(super) struct Computed {
+    /// Empty for the unnamed one.
+    pub names: BTreeSet<String>,
+    pub is_target_first: bool,
+}
+
+impl Computed {
+    const WHY: &str = "objects with a vector that the server has computed";
+
+    fn explains(&self, part: &Part) -> bool {
+        let Part::VectorForm { name, one, two } = part else {
+            return false;
+        };
+        let original = if self.is_target_first { two } else { one };
+        original.is_none() && self.names.contains(name.as_deref().unwrap_or_default())
+    }
+}
+
+/// One end of the merge.
+pub(super) struct Side {
+    reading: Reading,
+    shape: Arc<Shape>,
+    page: Option<HashedPage>,
+    at: usize,
+    last: Option<Key>,
+    pub tallies: Tallies,
+}
+
+impl Side {
+    pub fn new(reading: Reading, shape: Arc<Shape>) -> Self {
+        Side {
+            reading,
+            shape,
+            page: None,
+            at: 0,
+            last: None,
+            tallies: Tallies::default(),
+        }
+    }
+
+    /// Parses the wanted objects of this page. Of a repeated key only the first object is used.
+    fn contents(&self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, ObjectContent>> {
+        let Some(page) = &self.page else {
+            return Ok(BTreeMap::new());
+        };
+        let mut collector =
+            ContentCollector::new(self.shape.clone(), |key: &Key| wanted.contains(key));
+        page.objects.walk(&mut collector)?;
+        let mut contents = BTreeMap::new();
+        for (key, content) in collector.finish() {
+            contents.entry(key).or_insert(content);
+        }
+        Ok(contents)
+    }
+}
+
+/// An object at one end.
+pub(super) struct HashedObject {
+    /// `None` if it cannot be read.
+    hash: Option<[u8; 32]>,
+    times: Times,
+    /// True if the object before it has the same key.
+    is_repeated: bool,
+    is_last_of_page: bool,
+}
+
+impl KeyStream for Side {
+    type Value = HashedObject;
+    type Error = Stop;
+
+    async fn next(&mut self) -> Next<HashedObject, Stop> {
+        if self
+            .page
+            .as_ref()
+            .is_none_or(|page| self.at == page.entries.len())
+        {
+            // Drops the old page first, to hold no third one.
+            self.page = None;
+            self.page = self.reading.next().await?;
+            self.at = 0;
+            if let Some(page) = &self.page {
+                self.tallies.merge(page.tallies.list());
+            }
+        }
+        let entries = self.page.as_ref().map_or(&[][..], |page| &page.entries);
+        let Some(entry) = entries.get(self.at) else {
+            return Ok(None);
+        };
+        self.at += 1;
+        let before = self.last.replace(entry.key.clone());
+        let object = HashedObject {
+            hash: entry.hash,
+            times: entry.times,
+            is_repeated: before.as_ref() == Some(&entry.key),
+            is_last_of_page: self.at == entries.len(),
+        };
+        Ok(Some((entry.key.clone(), object)))
+    }
+}
+
+/// The progress of all merges of a comparison.
+pub(super) struct Progress<'a> {
+    pub reporter: &'a dyn Reporter,
+    /// The expected number of objects at the larger end, if known.
+    pub total: Option<u64>,
+    /// The objects that were read at each end.
+    pub read: [AtomicU64; 2],
+}
+
+impl Progress<'_> {
+    fn report(&self) {
+        let [one, two] = self.read.each_ref().map(|it| it.load(Ordering::Relaxed));
+        let (objects, total) = (one.max(two), self.total);
+        self.reporter.event(&Event::Compared { objects, total });
+    }
+}
+
+/// A running merge of one range of keys.
+pub(super) struct Merge<'a> {
+    pub sides: KeyMerge<Side, Side>,
+    pub judge: &'a dyn Judge,
+    progress: &'a Progress<'a>,
+    /// The maximum number of differences that are listed.
+    pub limit: usize,
+    pub selection: Selection,
+    pub counts: Counts,
+    pub shown: Vec<Difference>,
+    /// Objects on the current pages whose differing parts are not yet known, with their index in `shown`.
+    pending: BTreeMap<Key, usize>,
+    /// Objects on the current pages that may differ only in computed vectors, with their times.
+    undecided: BTreeMap<Key, [Option<Times>; 2]>,
+}
+
+impl<'a> Merge<'a> {
+    pub fn new(one: Side, two: Side, judge: &'a dyn Judge, progress: &'a Progress<'a>) -> Self {
+        Merge {
+            sides: KeyMerge::new(one, two),
+            judge,
+            progress,
+            limit: 0,
+            selection: Selection::default(),
+            counts: Counts::default(),
+            shown: Vec::new(),
+            pending: BTreeMap::new(),
+            undecided: BTreeMap::new(),
+        }
+    }
+
+    /// Reads both ends completely.
+    pub async fn run(&mut self) -> Result<(), Stop> {
+        let mut reported = [0; 2];
+        while let Some((key, pair)) = self.sides.next().await? {
+            let is_page_over = match &pair {
+                Pair::First(object) | Pair::Second(object) => object.is_last_of_page,
+                Pair::Both(one, two) => one.is_last_of_page || two.is_last_of_page,
+            };
+            self.compare(key, pair);
+            if is_page_over {
+                // The page is dropped with the next object.
+                self.decide()?;
+                self.explain()?;
+                let (one, two) = self.sides.streams();
+                let read = [one.tallies.count(), two.tallies.count()];
+                for (end, sum) in self.progress.read.iter().enumerate() {
+                    sum.fetch_add(read[end] - reported[end], Ordering::Relaxed);
+                }
+                reported = read;
+                self.progress.report();
+            }
+        }
+        Ok(())
+    }
+
+    fn compare(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
+        let (change, times) = match pair {
+            Pair::First(one) if one.is_repeated => (Change::RepeatedInOne, [Some(one.times), None]),
+            Pair::First(one) => (Change::Missing, [Some(one.times), None]),
+            Pair::Second(two) if two.is_repeated => {
+                (Change::RepeatedInTwo, [None, Some(two.times)])
+            }
+            Pair::Second(two) => (Change::Extra, [None, Some(two.times)]),
+            Pair::Both(one, two) if one.hash.is_none() || two.hash.is_none() => {
+                self.counts.unreadable += 1;
+                return;
+            }
+            Pair::Both(one, two) if one.hash == two.hash => return,
+            Pair::Both(one, two) => (Change::Different, [Some(one.times), Some(two.times)]),
+        };
+        if change == Change::Different
+            && self.judge.computed().is_some_and(|it| !it.names.is_empty())
+        {
+            self.undecided.insert(key, times);
+        } else {
+            self.note(change, key, times);
+        }
+    }
+
+    /// Judges the undecided objects, which are on the current pages.
+    fn decide(&mut self) -> Result<()> {
+        let undecided = std::mem::take(&mut self.undecided);
+        let Some(computed) = self.judge.computed().filter(|_| !undecided.is_empty()) else {
+            return Ok(());
+        };
+        let parts = self.differing_parts(&undecided.keys().cloned().collect())?;
+        let are_computed =
+            |parts: &Vec<Part>| !parts.is_empty() && parts.iter().all(|it| computed.explains(it));
+        for (key, times) in undecided {
+            if parts.get(&key).is_some_and(are_computed) {
+                *self.counts.explained.entry(Computed::WHY).or_default() += 1;
+            } else {
+                self.note(Change::Different, key, times);
+            }
+        }
+        Ok(())
+    }
+
+    /// The selected parts in which objects of the current pages differ.
+    fn differing_parts(&mut self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, Vec<Part>>> {
+        let (one, two) = self.sides.streams();
+        let (ones, mut twos) = (one.contents(wanted)?, two.contents(wanted)?);
+        let compared = ones.into_iter().map(|(key, one)| {
+            let mut parts = one.parts_that_differ(&twos.remove(&key).unwrap_or_default());
+            parts.retain(|part| is_selected(part, &self.selection));
+            (key, parts)
+        });
+        Ok(compared.collect())
+    }
+
+    fn note(&mut self, change: Change, key: Key, times: [Option<Times>; 2]) {
+        match self.judge.judge_both(change, &key, times) {
+            Judgement::Ignored => {}
+            Judgement::Explained(why) => *self.counts.explained.entry(why).or_default() += 1,
+            Judgement::Differs => {
+                self.counts.count(change);
+                self.show(change, key);
+            }
+        }
+    }
+
+    fn show(&mut self, change: Change, key: Key) {
+        if self.shown.len() >= self.limit {
+            return;
+        }
+        if change == Change::Different {
+            self.pending.insert(key.clone(), self.shown.len());
+        }
+        self.shown.push(Difference::Object {
+            key,
+            change,
+            parts: Vec::new(),
+            part_count: 0,
+        });
+    }
+
+    /// Finds the differing parts of the pending objects, which are on the current pages.
+    fn explain(&mut self) -> Result<()> {
+        if self.pending.is_empty() {
+            return Ok(());
+        }
+        let wanted: BTreeSet<Key> = self.pending.keys().cloned().collect();
+        for (key, mut differing) in self.differing_parts(&wanted)? {
+            let place = self.pending.get(&key).copied().unwrap_or(usize::MAX);
+            if let Some(Difference::Object {
+                parts, part_count, ..
+            }) = self.shown.get_mut(place)
+            {
+                *part_count = differing.len();
+                differing.truncate(MAX_LISTED_PARTS);
+                *parts = differing;
+            }
+        }
+        self.pending.clear();
+        Ok(())
+    }
+}
+
+fn is_selected(part: &Part, selection: &Selection) -> bool {
+    match part {
+        Part::Property { .. } => true,
+        Part::VectorForm { name, .. } | Part::VectorNumber { name, .. } => {
+            selection.has_vector(name.as_deref().unwrap_or_default())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::super::Everything;
+    use super::super::end::Scope;
+    use super::super::reading::Feed;
+    use super::*;
+    use crate::event::Silent;
+    use crate::job::{Bounds, Cursor};
+    use crate::model::{Definition, ObjectId};
+    use crate::pipe::{Page, Visit, Walk};
+
+    const PAGES: u64 = 300;
+    const OBJECTS: u64 = 10;
+
+    /// The current and the highest number of pages in memory.
+    #[derive(Default)]
+    struct Held(Mutex<(i32, i32)>);
+
+    struct Counted {
+        keys: Vec<Key>,
+        held: Arc<Held>,
+    }
+
+    impl Counted {
+        fn of(keys: Vec<Key>, held: &Arc<Held>) -> Self {
+            let mut counts = held.0.lock().unwrap();
+            counts.0 += 1;
+            counts.1 = counts.1.max(counts.0);
+            drop(counts);
+            let held = held.clone();
+            Counted { keys, held }
+        }
+    }
+
+    impl Drop for Counted {
+        fn drop(&mut self) {
+            self.held.0.lock().unwrap().0 -= 1;
+        }
+    }
+
+    impl Walk for Counted {
+        fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
+            self.keys.iter().try_for_each(|key| {
+                visit.object(key, Times::default())?;
+                visit.end()
+            })
+        }
+    }
+
+    /// Pages of ids with the distance `step`.
+    fn side(step: u64, held: &Arc<Held>) -> Side {
+        let definition = Definition::parse(r#"{"class":"A"}"#.to_owned()).unwrap();
+        let shape = Shape::of(&definition).unwrap();
+        let (mut page, held) = (0, held.clone());
+        let next = move || {
+            let from = page * OBJECTS;
+            page += 1;
+            let id = |at: u64| Key::of(ObjectId::from_u128(u128::from(at * step)));
+            let keys: Vec<Key> = (from..from + OBJECTS).map(id).collect();
+            (page <= PAGES).then(|| Page {
+                keys: keys.clone(),
+                objects: Arc::new(Counted::of(keys, &held)),
+                unreadable: Vec::new(),
+                unselected: Vec::new(),
+                end: Cursor::Start,
+                bytes: 0,
+                is_last: false,
+            })
+        };
+        let scope = Scope::default();
+        let feed = Feed::Scripted(Box::new(next));
+        let reading = Reading::begin(feed, &Bounds::ALL_KEYS, shape.clone(), &scope);
+        Side::new(reading, shape)
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn only_two_pages_of_each_side_are_in_memory() {
+        let held = Arc::new(Held::default());
+        let (one, two) = (side(1, &held), side(3, &held));
+        let progress = Progress {
+            reporter: &Silent,
+            total: None,
+            read: Default::default(),
+        };
+        let mut merge = Merge::new(one, two, &Everything, &progress);
+        merge.limit = 5;
+        assert!(merge.run().await.is_ok());
+        // Every third object of the first end is also in the second one, up to the end of the first.
+        let (all, both) = (PAGES * OBJECTS, PAGES * OBJECTS / 3);
+        let counts = (merge.counts.missing, merge.counts.extra);
+        assert_eq!(counts, (all - both, all - both));
+        assert_eq!(merge.shown.len(), 5);
+        let most = held.0.lock().unwrap().1;
+        // While one page is read, another one is ready and a third is compared; the old page is dropped before the
+        // next.
+        assert!(most <= 4, "{most} pages were held");
+    }
+}

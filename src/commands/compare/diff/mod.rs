@@ -1,0 +1,362 @@
+//! `col diff`: compares every object of two ends, each a collection or an archive. Also verifies backups and restores.
+//!
+//! Both ends are read completely in the order of (tenant, id) and merged. Nothing is written, no tenant is activated
+//! and there is no journal: an interrupted comparison starts over. An archive and a collection are compared in up to
+//! four ranges of keys at the same time. Memory holds two pages of each end and range, and the differences that are shown.
+
+mod copied;
+mod definition;
+mod end;
+mod live;
+mod merge;
+mod names;
+mod reading;
+mod report;
+mod sentence;
+mod sort;
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+
+use crate::archive::{Archive, Assurance, Selection};
+use crate::commands::inventory::reading::ArchivesInUse;
+use crate::commands::session::Running;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Plan};
+use crate::format::{Shape, Tallies};
+use crate::job::Bounds;
+use crate::model::{Key, Renames, Times};
+use crate::pipe::Budget;
+use crate::weaviate::Replicas;
+
+pub(crate) use copied::{CopiedPart, verify_copy};
+pub use end::End;
+pub(crate) use live::verify_cluster;
+pub use live::verify_live;
+pub(crate) use live::{
+    DELETED_SINCE, RestoredPart, SinceBackup, another_life, is_part_of, of_target, verify_backup,
+    verify_restore, verify_restore_activating,
+};
+pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
+
+use end::{Scope, Seen};
+use merge::{Judge, Judgement, Merge, Progress, Side};
+use reading::{Feed, Reading, Stop};
+
+/// Two pages of each end are in memory.
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+
+/// What `col diff` was asked for.
+#[derive(Clone, Debug)]
+pub struct DiffRequest {
+    /// The first end.
+    pub one: End,
+    /// The second end.
+    pub two: End,
+    /// The maximum number of differences that are listed; all are counted.
+    pub limit: usize,
+    /// True to leave inactive tenants out instead of refusing.
+    pub skip_inactive: bool,
+}
+
+/// Compares two ends. Returns after every object of both was read; differences are not an error.
+pub async fn diff(session: &Session, request: &DiffRequest) -> Result<Comparison> {
+    diff_clusters(session, request, [&Replicas::default(); 2]).await
+}
+
+/// Like [`diff`], with the options for the replicas of each end.
+pub(crate) async fn diff_clusters(
+    session: &Session,
+    request: &DiffRequest,
+    replicas: [&Replicas; 2],
+) -> Result<Comparison> {
+    let mut one = Seen::look(session, &request.one, replicas[0]).await?;
+    let mut two = Seen::look(session, &request.two, replicas[1]).await?;
+    let policy = session.context().policy;
+    one.select_like(&two, None, &policy).await?;
+    two.select_like(&one, None, &policy).await?;
+    let wanted = Wanted {
+        limit: request.limit,
+        skip_inactive: request.skip_inactive,
+        selection: Selection::default(),
+        is_archive_the_measure: false,
+        is_definition_compared: true,
+        renames: None,
+        is_change_told: true,
+    };
+    let archives: Vec<Archive> = [&one, &two]
+        .into_iter()
+        .filter_map(|seen| seen.archive().cloned())
+        .collect();
+    let in_use = ArchivesInUse::of_comparison(&archives)?;
+    in_use.warnings.iter().for_each(|why| session.warn(why));
+    compare(session, one, two, &wanted, &Everything).await
+}
+
+/// How two ends are compared.
+struct Wanted {
+    limit: usize,
+    skip_inactive: bool,
+    /// The part of the archive that the job moved.
+    selection: Selection,
+    /// True if only what the archive was meant to hold counts.
+    is_archive_the_measure: bool,
+    /// True to compare definition, tenants and aliases as well as objects.
+    is_definition_compared: bool,
+    /// The new names of collections if a restore renamed them; otherwise they are derived from the definitions.
+    renames: Option<Renames>,
+    /// True to count live ends again afterwards, to report changes during the comparison.
+    is_change_told: bool,
+}
+
+/// Counts every difference.
+struct Everything;
+
+impl Judge for Everything {
+    fn judge(&self, _: Change, _: &Key, _: Option<Times>) -> Judgement {
+        Judgement::Differs
+    }
+}
+
+fn compare<'a>(
+    session: &'a Session,
+    one: Seen,
+    two: Seen,
+    wanted: &'a Wanted,
+    judge: &'a dyn Judge,
+) -> Running<'a, Comparison> {
+    Box::pin(plan_and_compare(session, one, two, wanted, judge))
+}
+
+async fn plan_and_compare(
+    session: &Session,
+    one: Seen,
+    two: Seen,
+    wanted: &Wanted,
+    judge: &dyn Judge,
+) -> Result<Comparison> {
+    let scope = Scope::of(&one, &two, &wanted.selection, wanted.skip_inactive)?;
+    session.show_plan(&plan(&one, &two, &scope));
+    let mut found = Comparison {
+        one: EndTally::named(&one.title),
+        two: EndTally::named(&two.title),
+        left_out: scope.inactive.clone(),
+        ..Comparison::default()
+    };
+    for seen in [&one, &two] {
+        let doubt = seen.archive().and_then(Archive::doubt);
+        found
+            .left_out
+            .extend(doubt.map(|doubt| format!("{}: {doubt}", seen.title)));
+    }
+    match wanted.is_archive_the_measure {
+        true => {
+            let said = |what: &String| format!("not compared: {what}");
+            found.notes.extend(scope.narrowed.iter().map(said));
+        }
+        false => found.left_out.extend(scope.narrowed.iter().cloned()),
+    }
+    let names = match &wanted.renames {
+        Some(renames) => renames.clone(),
+        None => names::names(&one.definition, &two.definition)?,
+    };
+    found.notes.extend(names::notes(&one.definition, &names)?);
+    if wanted.is_definition_compared {
+        definition::compare((&one, &two), &names, &scope, wanted.limit, &mut found)?;
+    }
+    let doing = &format!("compare objects of `{}`", one.definition.name()?);
+    session.reporter.event(&Event::Stage { doing });
+    let ends = Ends {
+        one,
+        two,
+        names,
+        scope,
+    };
+    found = ends
+        .objects_of_all_replicas(session, wanted, judge, &found)
+        .await?;
+    for end in [&ends.one, &ends.two] {
+        found.left_out.extend(end.check_identity(session).await?);
+    }
+    check_digests(&found)?;
+    for (seen, read) in [(&ends.one, &found.one), (&ends.two, &found.two)] {
+        found.left_out.extend(ends.scope.unread(seen, read));
+    }
+    let replicas = [&ends.one, &ends.two]
+        .into_iter()
+        .filter_map(Seen::degraded);
+    let replicas = replicas.map(|why| format!("every replica: {why}"));
+    // Both ends may be the same collection.
+    found
+        .left_out
+        .extend(replicas.collect::<BTreeSet<String>>());
+    if wanted.is_change_told && found.counts.unreadable == 0 {
+        for (seen, read) in [(&ends.one, &found.one), (&ends.two, &found.two)] {
+            found.notes.extend(seen.changes(session, read).await?);
+        }
+    }
+    Ok(found)
+}
+
+fn plan(one: &Seen, two: &Seen, scope: &Scope) -> Plan {
+    let mut plan = Plan::new("compare A with B");
+    for (name, seen) in [("A", one), ("B", two)] {
+        plan.field(name, &seen.title);
+        if let Some(total) = seen.total {
+            plan.number(format!("objects in {name}"), total);
+        }
+    }
+    let left_out: Vec<String> = scope
+        .narrowed
+        .iter()
+        .chain(&scope.inactive)
+        .cloned()
+        .collect();
+    for what in &left_out {
+        plan.field("not compared", what);
+    }
+    plan.member("not_compared", left_out);
+    plan
+}
+
+struct Ends {
+    one: Seen,
+    two: Seen,
+    /// Maps collection names at the first end to those at the second.
+    names: Renames,
+    scope: Scope,
+}
+
+impl Ends {
+    /// Adds the comparison of the objects to `before`. Starts again while a replica of a live end is stale.
+    async fn objects_of_all_replicas(
+        &self,
+        session: &Session,
+        wanted: &Wanted,
+        judge: &dyn Judge,
+        before: &Comparison,
+    ) -> Result<Comparison> {
+        let policy = session.context().policy.apart();
+        let mut checks = Vec::new();
+        for end in [&self.one, &self.two] {
+            checks.extend(
+                end.replica_check(session, &policy, &self.scope)
+                    .map(|check| (end, check)),
+            );
+        }
+        'again: loop {
+            for (_, check) in &mut checks {
+                check.begin().await?;
+            }
+            let (mut found, mut unproven) = (before.clone(), Vec::new());
+            self.objects(session, wanted.limit, judge, &mut found)
+                .await?;
+            for (end, check) in &mut checks {
+                match check.end().await? {
+                    ControlFlow::Continue(()) => continue 'again,
+                    ControlFlow::Break(None | Some(Assurance::Proven)) => {}
+                    ControlFlow::Break(Some(assurance)) => unproven.push((*end, assurance)),
+                }
+            }
+            for (end, assurance) in unproven {
+                end.note_unproven(session, assurance, wanted.is_change_told, &mut found);
+            }
+            return Ok(found);
+        }
+    }
+
+    /// Compares the objects. If an archive turns out to be unsorted, sorts it and starts again.
+    async fn objects(
+        &self,
+        session: &Session,
+        limit: usize,
+        judge: &dyn Judge,
+        found: &mut Comparison,
+    ) -> Result<()> {
+        if !self.scope.objects {
+            return Ok(());
+        }
+        let outcome = match self.merge(session, limit, judge, found, false).await {
+            Err(Stop::Disorder) => self.merge(session, limit, judge, found, true).await,
+            outcome => outcome,
+        };
+        outcome.map_err(|stop| match stop {
+            Stop::Failed(error) => error,
+            Stop::Disorder => Error::new(Kind::Failed, "sorted objects are in the wrong order"),
+        })
+    }
+
+    async fn merge(
+        &self,
+        session: &Session,
+        limit: usize,
+        judge: &dyn Judge,
+        found: &mut Comparison,
+        unsorted: bool,
+    ) -> Result<(), Stop> {
+        let ranges = match unsorted {
+            true => vec![Bounds::ALL_KEYS],
+            false => self.one.ranges_with(&self.two, &session.tuning),
+        };
+        let shape = Shape::stored(&self.one.definition, self.names.clone())?;
+        let ones = self.one.feeds(session, &self.scope, &ranges, unsorted);
+        let ones = self.sides(ones.await?, &ranges, &shape);
+        let shape = Shape::stored(&self.two.definition, Renames::default())?;
+        let twos = self.two.feeds(session, &self.scope, &ranges, unsorted);
+        let twos = self.sides(twos.await?, &ranges, &shape);
+        let progress = Progress {
+            reporter: &*session.reporter,
+            total: self.one.total.max(self.two.total),
+            read: Default::default(),
+        };
+        let limit = limit.saturating_sub(found.shown.len());
+        let mut merges = Vec::new();
+        for (one, two) in ones.into_iter().zip(twos) {
+            let mut merge = Merge::new(one, two, judge, &progress);
+            merge.limit = limit;
+            merge.selection = self.scope.selection.clone();
+            merges.push(merge);
+        }
+        try_join_all(merges.iter_mut().map(Merge::run)).await?;
+        let (mut ones, mut twos, mut shown) = (Tallies::default(), Tallies::default(), Vec::new());
+        for merge in merges {
+            let (one, two) = merge.sides.streams();
+            ones.merge(one.tallies.list());
+            twos.merge(two.tallies.list());
+            found.counts.add_objects(merge.counts);
+            shown.extend(merge.shown);
+        }
+        found.one = EndTally::of(self.one.title.clone(), &ones);
+        found.two = EndTally::of(self.two.title.clone(), &twos);
+        found.shown.extend(shown.into_iter().take(limit));
+        Ok(())
+    }
+
+    fn sides(&self, feeds: Vec<Feed>, ranges: &[Bounds], shape: &Arc<Shape>) -> Vec<Side> {
+        let side = |(feed, range)| {
+            let reading = Reading::begin(feed, range, shape.clone(), &self.scope);
+            Side::new(reading, shape.clone())
+        };
+        feeds.into_iter().zip(ranges).map(side).collect()
+    }
+}
+
+/// An independent check: ends whose objects are all equal must have the same digest.
+fn check_digests(found: &Comparison) -> Result<()> {
+    let counts = &found.counts;
+    let is_equal = counts.objects() == 0 && counts.unreadable == 0 && counts.explained.is_empty();
+    let (one, two) = (&found.one, &found.two);
+    // The target of a merge may hold other objects.
+    let is_whole = one.objects == two.objects;
+    match is_equal && is_whole && one.digest != two.digest {
+        true => Err(Error::new(
+            Kind::Difference,
+            "the objects are equal, but their digests differ",
+        )),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,239 @@
+//! Reads one end in the order of its keys. While one page is compared, the next is read and hashed.
+//!
+//! At most two pages of an end are in memory: the one being compared and the one being read or ready. If several
+//! tenants are read in parallel, there is one more page of half the size for each.
+
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::end::scope::Scope;
+use super::sort::Sorted;
+use crate::archive::ArchiveSource;
+use crate::commands::listing::pages::{Pages, ParallelPages};
+use crate::commands::live::tenants::activation::ActivatingSource;
+use crate::error::{Error, Kind, Result};
+use crate::format::{Digester, Shape, Tallies};
+use crate::job::Bounds;
+use crate::model::{Key, Times};
+use crate::pipe::{Page, Vector, Visit, Walk};
+use crate::weaviate::CollectionSource;
+
+/// The source of the pages.
+pub(super) enum Feed {
+    Live(Pages<Arc<CollectionSource>>),
+    /// Several tenants in parallel.
+    Tenants(ParallelPages),
+    Activated(Pages<Arc<ActivatingSource>>),
+    Archived(Pages<Arc<ArchiveSource>>),
+    Sorted(Sorted),
+    #[cfg(test)]
+    Scripted(Box<dyn FnMut() -> Option<Page> + Send>),
+}
+
+impl Feed {
+    async fn next(&mut self) -> Result<Option<Page>> {
+        match self {
+            Feed::Live(pages) => pages.next().await,
+            Feed::Tenants(pages) => pages.next().await,
+            Feed::Activated(pages) => pages.next().await,
+            Feed::Archived(pages) => pages.next().await,
+            Feed::Sorted(sorted) => sorted.next(),
+            #[cfg(test)]
+            Feed::Scripted(next) => Ok(next()),
+        }
+    }
+
+    /// What it means that a key does not come after the previous one.
+    fn out_of_order(&self, key: &Key) -> Stop {
+        match self {
+            Feed::Archived(_) => Stop::Disorder,
+            _ => Stop::Failed(Error::new(
+                Kind::SourceRefused,
+                format!("object {key} is in the wrong order"),
+            )),
+        }
+    }
+
+    /// True if the same key may come twice: sorted archives keep repeated objects.
+    fn may_repeat(&self) -> bool {
+        matches!(self, Feed::Sorted(_))
+    }
+}
+
+/// Why reading stopped too early.
+pub(super) enum Stop {
+    /// The archive does not have the order that its table of contents says, because it was edited. It must be sorted.
+    Disorder,
+    Failed(Error),
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        Stop::Failed(error)
+    }
+}
+
+/// An object with the hash that is compared first.
+pub(super) struct Entry {
+    pub key: Key,
+    /// The hash of its canonical form; `None` if it cannot be read.
+    pub hash: Option<[u8; 32]>,
+    pub times: Times,
+}
+
+/// A page with the hashes of its objects.
+pub(super) struct HashedPage {
+    pub entries: Vec<Entry>,
+    pub objects: Arc<dyn Walk>,
+    pub tallies: Tallies,
+}
+
+/// An end that is being read.
+pub(super) struct Reading {
+    pages: mpsc::Receiver<Result<HashedPage, Stop>>,
+    _task: AbortOnDropHandle<()>,
+}
+
+impl Reading {
+    /// All keys of `feed` must lie in `range`.
+    pub fn begin(feed: Feed, range: &Bounds, shape: Arc<Shape>, scope: &Scope) -> Self {
+        let (sender, pages) = mpsc::channel(1);
+        let reader = Reader {
+            feed,
+            range: range.clone(),
+            hashing: Hashing::new(shape, scope.clone()),
+            last: None,
+        };
+        Reading {
+            pages,
+            _task: AbortOnDropHandle::new(tokio::spawn(reader.run(sender))),
+        }
+    }
+
+    /// The next page with objects, or `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<HashedPage>, Stop> {
+        loop {
+            match self.pages.recv().await {
+                Some(Ok(page)) if page.entries.is_empty() => continue,
+                Some(page) => return page.map(Some),
+                None => return Ok(None),
+            }
+        }
+    }
+}
+
+struct Reader {
+    feed: Feed,
+    range: Bounds,
+    hashing: Hashing,
+    last: Option<Key>,
+}
+
+impl Reader {
+    async fn run(mut self, pages: mpsc::Sender<Result<HashedPage, Stop>>) {
+        // Waits for room before it reads, to hold no third page.
+        while let Ok(room) = pages.reserve().await {
+            match self.next().await {
+                Ok(Some(page)) => room.send(Ok(page)),
+                Ok(None) => return,
+                Err(stop) => return room.send(Err(stop)),
+            }
+        }
+    }
+
+    async fn next(&mut self) -> Result<Option<HashedPage>, Stop> {
+        let Some(page) = self.feed.next().await? else {
+            return Ok(None);
+        };
+        page.objects.walk(&mut self.hashing)?;
+        let mut entries = std::mem::take(&mut self.hashing.entries);
+        let unreadable = page.unreadable.into_iter().map(|reject| Entry {
+            key: reject.key,
+            hash: None,
+            times: Times::default(),
+        });
+        let read = entries.len();
+        entries.extend(unreadable);
+        if entries.len() > read {
+            entries.sort_by(|one, two| one.key.cmp(&two.key));
+        }
+        self.check_order(&entries)?;
+        Ok(Some(HashedPage {
+            entries,
+            objects: page.objects,
+            tallies: self.hashing.digester.take(),
+        }))
+    }
+
+    fn check_order(&mut self, entries: &[Entry]) -> Result<(), Stop> {
+        let may_repeat = self.feed.may_repeat();
+        for entry in entries {
+            let is_ordered = match &self.last {
+                Some(last) => entry.key > *last || (may_repeat && entry.key == *last),
+                None => true,
+            };
+            if !is_ordered || !self.range.has(&entry.key) {
+                return Err(self.feed.out_of_order(&entry.key));
+            }
+            self.last = Some(entry.key.clone());
+        }
+        Ok(())
+    }
+}
+
+/// Hashes the objects in the scope.
+struct Hashing {
+    digester: Digester,
+    scope: Scope,
+    at: Option<(Key, Times)>,
+    entries: Vec<Entry>,
+}
+
+impl Hashing {
+    fn new(shape: Arc<Shape>, scope: Scope) -> Self {
+        Hashing {
+            digester: Digester::new(shape),
+            scope,
+            at: None,
+            entries: Vec::new(),
+        }
+    }
+}
+
+impl Visit for Hashing {
+    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
+        self.at = self.scope.has(&key.tenant).then(|| (key.clone(), times));
+        match self.at {
+            Some(_) => self.digester.object(key, times),
+            None => Ok(()),
+        }
+    }
+
+    fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        match self.at {
+            Some(_) => self.digester.property(name, json),
+            None => Ok(()),
+        }
+    }
+
+    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        match self.at {
+            Some(_) if self.scope.selection.has_vector(name.unwrap_or_default()) => {
+                self.digester.vector(name, vector)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn end(&mut self) -> Result<()> {
+        let Some((key, times)) = self.at.take() else {
+            return Ok(());
+        };
+        self.digester.end()?;
+        let hash = Some(self.digester.last());
+        self.entries.push(Entry { key, hash, times });
+        Ok(())
+    }
+}

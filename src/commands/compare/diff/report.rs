@@ -1,0 +1,214 @@
+//! The result of a comparison: the listed differences, their number, and what could not be compared.
+
+use std::collections::BTreeMap;
+
+use crate::format::{Digest, Part, Tallies};
+use crate::job::{TenantTally, Verdict};
+use crate::model::Key;
+
+/// How one thing at the first end relates to the second end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Change {
+    /// The second end lacks it.
+    Missing,
+    /// Only the second end has it.
+    Extra,
+    /// Both have it and it differs.
+    Different,
+    /// The first end has the same key more than once.
+    RepeatedInOne,
+    /// The second end has the same key more than once.
+    RepeatedInTwo,
+}
+
+impl Change {
+    /// The name in JSON output.
+    pub fn name(self) -> &'static str {
+        match self {
+            Change::Missing => "missing",
+            Change::Extra => "extra",
+            Change::Different => "different",
+            Change::RepeatedInOne => "repeated in A",
+            Change::RepeatedInTwo => "repeated in B",
+        }
+    }
+}
+
+/// One difference.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Difference {
+    /// A setting of the definition.
+    Setting {
+        /// A JSON pointer with both values, such as `/replicationConfig/factor: A has 1, B has 3`.
+        detail: String,
+    },
+    /// An alias that only one of them has.
+    Alias {
+        /// Its name.
+        name: String,
+        /// Missing or extra.
+        change: Change,
+    },
+    /// A tenant that only one of them has, or whose state differs.
+    Tenant {
+        /// Its name.
+        name: String,
+        /// Its state at the first end; `None` if it does not exist there.
+        one: Option<String>,
+        /// Its state at the second end; `None` if it does not exist there.
+        two: Option<String>,
+    },
+    /// An object.
+    Object {
+        /// Its tenant and id.
+        key: Key,
+        /// How it differs.
+        change: Change,
+        /// The first [`MAX_LISTED_PARTS`] differing parts.
+        parts: Vec<Part>,
+        /// The number of differing parts.
+        part_count: usize,
+    },
+}
+
+/// The maximum number of differing parts that are listed for one object.
+pub const MAX_LISTED_PARTS: usize = 20;
+
+/// The number of differences, listed or not.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Settings of the definition.
+    pub settings: u64,
+    /// Aliases.
+    pub aliases: u64,
+    /// Tenants.
+    pub tenants: u64,
+    /// Objects that the second end lacks.
+    pub missing: u64,
+    /// Objects that only the second end has.
+    pub extra: u64,
+    /// Objects that differ.
+    pub different: u64,
+    /// Objects whose key an end has more than once, beyond the first.
+    pub repeated: u64,
+    /// Objects that could not be read at one of the ends.
+    pub unreadable: u64,
+    /// Differences with a known reason, by reason. The other counts do not include them.
+    pub explained: BTreeMap<&'static str, u64>,
+}
+
+impl Counts {
+    /// The total number of differences.
+    pub fn differences(&self) -> u64 {
+        self.settings + self.aliases + self.tenants + self.objects()
+    }
+
+    /// The number of objects that differ in any way.
+    pub fn objects(&self) -> u64 {
+        self.missing + self.extra + self.different + self.repeated
+    }
+
+    /// Adds the counts of compared objects.
+    pub(super) fn add_objects(&mut self, objects: Counts) {
+        self.missing += objects.missing;
+        self.extra += objects.extra;
+        self.different += objects.different;
+        self.repeated += objects.repeated;
+        self.unreadable += objects.unreadable;
+        for (why, count) in objects.explained {
+            *self.explained.entry(why).or_default() += count;
+        }
+    }
+
+    pub(super) fn count(&mut self, change: Change) {
+        let counter = match change {
+            Change::Missing => &mut self.missing,
+            Change::Extra => &mut self.extra,
+            Change::Different => &mut self.different,
+            Change::RepeatedInOne | Change::RepeatedInTwo => &mut self.repeated,
+        };
+        *counter += 1;
+    }
+}
+
+/// What was read of one end.
+#[derive(Clone, Debug, Default)]
+pub struct EndTally {
+    /// The end as the user sees it.
+    pub title: String,
+    /// Objects read.
+    pub objects: u64,
+    /// The digest of all objects.
+    pub digest: Digest,
+    /// Count and digest of each tenant, sorted by name.
+    pub tenants: Vec<TenantTally>,
+}
+
+impl EndTally {
+    /// An end of which nothing was read yet.
+    pub(super) fn named(title: &str) -> Self {
+        EndTally {
+            title: title.to_owned(),
+            ..EndTally::default()
+        }
+    }
+
+    pub(super) fn of(title: String, tallies: &Tallies) -> Self {
+        EndTally {
+            title,
+            objects: tallies.count(),
+            digest: tallies.digest(),
+            tenants: tallies.sorted(),
+        }
+    }
+}
+
+/// The result of comparing two ends.
+#[derive(Clone, Debug)]
+pub struct Comparison {
+    /// What the two ends are, for the sentences of a job.
+    pub(crate) ends: [&'static str; 2],
+    /// What was read at the first end.
+    pub one: EndTally,
+    /// What was read at the second end.
+    pub two: EndTally,
+    /// The number of differences.
+    pub counts: Counts,
+    /// The first differences, up to the requested limit; objects sorted by key.
+    pub shown: Vec<Difference>,
+    /// What was not compared, one sentence fragment each. If this is not empty, the ends may differ even if no
+    /// difference was found.
+    pub left_out: Vec<String>,
+    /// Additional information, one sentence fragment each.
+    pub notes: Vec<String>,
+}
+
+impl Default for Comparison {
+    fn default() -> Self {
+        Comparison {
+            ends: ["the archive", "the collection"],
+            one: EndTally::default(),
+            two: EndTally::default(),
+            counts: Counts::default(),
+            shown: Vec::new(),
+            left_out: Vec::new(),
+            notes: Vec::new(),
+        }
+    }
+}
+
+impl Comparison {
+    /// The exit code of a program whose result is this comparison.
+    pub fn exit_code(&self) -> u8 {
+        self.verdict().exit_code()
+    }
+
+    /// Complete only if everything was compared and nothing differs.
+    pub fn verdict(&self) -> Verdict {
+        match self.counts.differences() {
+            0 if self.left_out.is_empty() && self.counts.unreadable == 0 => Verdict::Complete,
+            0 => Verdict::Incomplete,
+            _ => Verdict::Different,
+        }
+    }
+}

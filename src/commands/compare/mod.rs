@@ -1,0 +1,4 @@
+//! Compares two sides, and verifies an archive.
+
+pub(super) mod diff;
+pub(super) mod verify;

@@ -1,0 +1,48 @@
+//! `col verify FILE`: checks an archive for damage.
+
+use std::path::Path;
+
+use crate::archive::{self, Archive, Salvaged, Sealed, Verdict};
+use crate::commands::inventory::reading::ArchivesInUse;
+use crate::commands::inventory::record;
+use crate::error::{Kind, Result};
+use crate::storage::hurried;
+
+/// Reads every byte of an archive and compares it with the checksums. Any damage is [`crate::error::Kind::Difference`].
+///
+/// The result is recorded beside the archive. Blocks while it reads: call it from a thread that may block.
+pub fn verify(path: &Path) -> Result<Verdict> {
+    let archive = Archive::open_to_check(path, &hurried()).inspect_err(|error| {
+        if error.kind() == Kind::Difference {
+            record::unreadable(path);
+        }
+    })?;
+    let mut in_use = ArchivesInUse::of_comparison([&archive])?;
+    let verdict = archive.verify();
+    let is_good = match &verdict {
+        Ok(_) => Some(true),
+        Err(error) => (error.kind() == Kind::Difference).then_some(false),
+    };
+    let recorded = is_good.map_or(Ok(()), |is_good| record::verified(&archive, is_good));
+    let mut verdict = verdict?;
+    // Where the first file could not be written, the second one cannot either.
+    let is_writable = in_use.warnings.is_empty();
+    verdict.warnings.append(&mut in_use.warnings);
+    if let Err(error) = recorded
+        && is_writable
+    {
+        let why = format!("the verification is not recorded beside the archive: {error}");
+        verdict.warnings.push(why);
+    }
+    Ok(verdict)
+}
+
+/// Writes what is intact of a damaged or unfinished archive into a new one in the folder `into`.
+pub async fn salvage(path: &Path, into: &Path) -> Result<Salvaged> {
+    archive::salvage(path, into).await
+}
+
+/// Writes new checksums into an edited archive, which accepts the edits.
+pub async fn reseal(path: &Path) -> Result<Sealed> {
+    archive::reseal(path).await
+}

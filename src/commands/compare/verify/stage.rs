@@ -1,0 +1,91 @@
+//! `--verify`: compares source and target as the last stage of a job, and records the result in the job.
+//!
+//! If the comparison fails or is killed, the job stays unfinished. The next run repeats only the comparison, even if it
+//! was started without `--verify`.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::commands::compare::diff::{Comparison, DELETED_SINCE};
+use crate::commands::session::{Session, add_to_report};
+use crate::error::{Error, Kind, Result};
+use crate::job::Verdict;
+use crate::journal::{Flag, JobFolder};
+
+/// Set once a run has requested the comparison; later runs make it, too.
+pub(crate) const WANTED: Flag = Flag::named("verify");
+
+/// The result of the comparison at the end of a job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Verification {
+    pub verdict: Verdict,
+    /// Its findings, one sentence each.
+    pub findings: Vec<String>,
+    /// The digests of both ends in the order of the comparison, hexadecimal.
+    #[serde(default)]
+    pub digests: Option<[String; 2]>,
+}
+
+impl Verification {
+    /// A result that needs no comparison.
+    pub fn finding(verdict: Verdict, sentence: String) -> Self {
+        Verification {
+            verdict,
+            findings: vec![sentence],
+            digests: None,
+        }
+    }
+}
+
+/// Makes the comparison. A signal stops it at once, because it changes nothing.
+pub(crate) async fn make(
+    session: &Session,
+    folder: &JobFolder,
+    comparison: impl Future<Output = Result<Comparison>>,
+) -> Result<Verification> {
+    let found = session.stop.cuts_short(comparison).await?;
+    // The list of tenants may be too long for the journal.
+    folder.write_verification(&found.report().to_string())?;
+    Ok(Verification {
+        verdict: found.verdict_of_job(),
+        findings: found.sentences(),
+        digests: Some([&found.one, &found.two].map(|end| end.digest.to_string())),
+    })
+}
+
+/// Adds the result to the report of the job.
+pub(crate) fn complete_report(folder: &JobFolder) -> Result<()> {
+    let Some(text) = folder.verification()? else {
+        return Ok(());
+    };
+    let found: Value = serde_json::from_str(&text).map_err(|cause| unreadable(&cause))?;
+    add_to_report(folder, "verification", found)
+}
+
+/// The number of objects that were added or changed since the backup started and that the archive lacks or has in an
+/// earlier version; 0 without a comparison.
+pub(crate) fn unarchived(folder: &JobFolder) -> Result<u64> {
+    #[derive(serde::Deserialize)]
+    struct Found {
+        explained: BTreeMap<String, u64>,
+    }
+    let Some(text) = folder.verification()? else {
+        return Ok(0);
+    };
+    let found: Found = serde_json::from_str(&text).map_err(|cause| unreadable(&cause))?;
+    let explained = found.explained.iter();
+    Ok(explained
+        .filter(|(why, _)| why.as_str() != DELETED_SINCE)
+        .map(|(_, count)| count)
+        .sum())
+}
+
+fn unreadable(cause: &serde_json::Error) -> Error {
+    Error::new(
+        Kind::JournalDamaged,
+        format!("cannot read the verification of the job: {cause}"),
+    )
+}

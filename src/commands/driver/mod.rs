@@ -1,0 +1,477 @@
+//! The life cycle of every job. Only [`Driver::drive`] locks, asks, refuses, resumes, starts over and records the request.
+//!
+//! A verb is an [`Operation`]: it knows its collections, and what an unfinished job has done to them.
+
+pub(super) mod checkpoint;
+pub(super) mod partitioned;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::commands::access::Transfer;
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::tenants::record;
+use crate::commands::request::{Request, Work};
+use crate::commands::session::notes::{JOURNAL_LOST, REPLACES, RESUMED, RUN, SKIPS_INDEX_WAIT};
+use crate::commands::session::question::{Confirm, Question, Risk};
+use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
+use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe};
+use crate::error::{Error, Kind, Result};
+use crate::job::{Identity, JobId, JobKind, Spec};
+use crate::journal::checkpoint::Hold;
+use crate::journal::{JobFolder, Obligation, State};
+
+/// What a verb adds to the life cycle, in the order of the calls.
+pub(super) trait Operation {
+    /// What is known about both ends before the first effect.
+    type Plan;
+
+    /// The verb, the source and the target. Only one unfinished job may have them.
+    fn key(&self) -> &Identity;
+
+    /// Refuses a job that belongs to other servers.
+    fn check_addresses(&self, job: &State) -> Result<()>;
+
+    /// Refuses a job that only `jobs resume` may take over from a process that may be alive.
+    fn check_takeover(&self, _: &State) -> Result<()> {
+        Ok(())
+    }
+
+    /// What must be confirmed before the earlier job is undone at the user's request.
+    async fn restart_questions(&self, _: &Earlier) -> Result<Vec<Question>> {
+        Ok(Vec::new())
+    }
+
+    /// Checks that the source is that of the earlier job, and undoes the job's temporary changes there, so that the plan
+    /// sees the source as the user left it. May decide that the job is replaced. Not called in a dry run.
+    async fn recognise_source(&self, _: &mut Earlier) -> Result<()> {
+        Ok(())
+    }
+
+    /// Inspects both ends. Changes nothing.
+    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Self::Plan>;
+
+    /// What a later run must match to continue the job.
+    fn identity(&self, _: &Self::Plan) -> Identity {
+        self.key().clone()
+    }
+
+    /// The result of a `finished` job with the same identity, if nothing is left to do.
+    async fn repeat(&self, _: &Self::Plan, _finished: &State) -> Result<Option<Outcome>> {
+        Ok(None)
+    }
+
+    /// Shows the plan with estimates, and refuses what the real run would refuse before its first write.
+    async fn dry_run(&self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;
+
+    /// What must be confirmed. Empty if the user has confirmed it for the earlier job.
+    async fn questions(&self, _: &Self::Plan, _: Option<&Earlier>) -> Result<Vec<Question>> {
+        Ok(Vec::new())
+    }
+
+    /// The user has accepted a risk.
+    fn accept(&mut self, _: &mut Self::Plan, _: &Risk) {}
+
+    /// Shows the plan, and refuses what the servers, the keys or the destination do not allow.
+    async fn check(&mut self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;
+
+    /// Decides whether the earlier job continues with the collections that are there now.
+    async fn recognise(&self, plan: &Self::Plan, earlier: &Earlier) -> Result<Fate>;
+
+    /// Before a new job: undoes what the earlier one has done, and refuses a target that cannot be used. Returns the
+    /// obligations that the new job takes over.
+    async fn make_room(
+        &self,
+        plan: &mut Self::Plan,
+        earlier: Option<&Earlier>,
+    ) -> Result<Vec<Obligation>>;
+
+    /// Deletes the earlier job, which has no obligations left.
+    fn discard(&self, folder: JobFolder, _: &State) -> Result<()> {
+        folder.remove()
+    }
+
+    /// The options, as the job records them.
+    fn work(&self) -> Work;
+
+    /// Creates the job with what its stages need.
+    async fn begin(&self, plan: &mut Self::Plan, new: NewJob<'_>) -> Result<Claimed>;
+
+    /// Runs the job, and undoes its temporary changes however it ends.
+    async fn run(&mut self, plan: Self::Plan, claimed: Claimed) -> Result<Outcome>;
+}
+
+/// Takes operations through the life cycle, for one request.
+#[derive(Clone)]
+pub(super) struct Driver<'a> {
+    pub session: &'a Session,
+    pub request: &'a Request,
+    pub unfinished: Unfinished,
+    /// `None` if the caller has asked its own questions.
+    pub confirm: Option<&'a dyn Confirm>,
+    /// The run that the jobs belong to.
+    pub run: Option<&'a JobId>,
+    /// True if the user has named a job or a run, and has not seen the plan again.
+    pub is_by_id: bool,
+    /// What a job records in the place of its own work, if it is a step of that work.
+    pub step_of: Option<Work>,
+    /// The roles and users that the target gets before the objects.
+    pub access: Option<&'a Transfer<'a>>,
+}
+
+impl<'a> Driver<'a> {
+    /// A driver for one job, which asks nothing.
+    pub fn new(session: &'a Session, request: &'a Request) -> Self {
+        Driver {
+            session,
+            request,
+            unfinished: session.unfinished,
+            confirm: None,
+            run: None,
+            is_by_id: false,
+            step_of: None,
+            access: None,
+        }
+    }
+
+    /// Plans the operation, and runs it as a new job or as the unfinished one.
+    pub async fn drive<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
+        let _claim = self.session.claim(operation.key())?;
+        let _hold = self.hold_checkpoint(operation).await?;
+        let outcome = Box::pin(self.drive_claimed(operation)).await;
+        outcome.map_err(|error| checkpoint::explain(self.session, error))
+    }
+
+    /// Takes the job at its checkpoint, if it has one. A run that would be refused takes it from nobody.
+    async fn hold_checkpoint<O: Operation>(&self, operation: &mut O) -> Result<Option<Hold>> {
+        let (session, key) = (self.session, operation.key());
+        let Some(checkpoint) = session.state.checkpoint().filter(|_| !session.is_dry_run) else {
+            return Ok(None);
+        };
+        let log = checkpoint.log_of(&key.key());
+        if checkpoint.holds(&log) {
+            return Ok(None);
+        }
+        checkpoint.fetch(&log)?;
+        let holder = checkpoint.active_holder(&log);
+        if let (Some(holder), Unfinished::Refuse) = (&holder, self.unfinished) {
+            let what = format!("the {} of {}", key.noun(), describe(key));
+            return Err(checkpoint::in_use(&what, holder));
+        }
+        if let Some(earlier) = Earlier::find(session, key, self.unfinished)? {
+            if earlier.is_refused() {
+                return Err(earlier.refusal(session));
+            }
+            operation.check_addresses(&earlier.state)?;
+            if holder.is_some() && key.kind != JobKind::Clear {
+                earlier.check_settings(session, key)?;
+            }
+            if !self.is_by_id && checkpoint.is_unreleased(&log) {
+                operation.check_takeover(&earlier.state)?;
+            }
+        }
+        checkpoint::take_over(session, checkpoint, &log).await
+    }
+
+    async fn drive_claimed<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
+        let session = self.session;
+        let mut earlier = Earlier::find(session, operation.key(), self.unfinished)?;
+        if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
+            operation.check_addresses(&earlier.state)?;
+            if !session.is_dry_run {
+                if earlier.fate == Fate::Restarts && self.confirm.is_some() {
+                    let questions = Box::pin(operation.restart_questions(earlier)).await?;
+                    self.ask(&questions).await?;
+                }
+                Box::pin(operation.recognise_source(earlier)).await?;
+                earlier.state = earlier.folder.state()?;
+            }
+        }
+
+        let mut plan = Box::pin(operation.plan(earlier.as_ref())).await?;
+        let identity = operation.identity(&plan);
+        if earlier.is_none()
+            && self.unfinished == Unfinished::Resume
+            && let Some(finished) = session.last_finished(&identity)?
+            && let Some(outcome) = Box::pin(operation.repeat(&plan, &finished)).await?
+        {
+            return self.add_access().await.map(|()| outcome);
+        }
+        if session.is_dry_run {
+            Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
+            return self
+                .admit(earlier.as_ref(), &identity)
+                .map(|()| Outcome::default());
+        }
+        self.admit(earlier.as_ref(), &identity)?;
+        self.confirm_plan(operation, &mut plan, earlier.as_ref())
+            .await?;
+        Box::pin(operation.check(&plan, earlier.as_ref())).await?;
+
+        if let Some(earlier) = earlier.as_mut().filter(|it| it.continues()) {
+            earlier.fate = Box::pin(operation.recognise(&plan, earlier)).await?;
+        }
+        let claimed = match earlier {
+            Some(earlier) if earlier.continues() => self.resume(operation.work(), earlier)?,
+            earlier => Box::pin(self.start(operation, &mut plan, earlier)).await?,
+        };
+        match (Box::pin(operation.run(plan, claimed)).await, self.access) {
+            (Err(error), Some(access)) => Err(access.explain(error)),
+            (Err(error), None) => Err(error),
+            // Most jobs have added it before their first object.
+            (Ok(outcome), _) => self.add_access().await.map(|()| outcome),
+        }
+    }
+
+    async fn add_access(&self) -> Result<()> {
+        match self.access.filter(|_| !self.session.is_dry_run) {
+            Some(access) => access.apply().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses an unfinished job that this run may neither continue nor replace.
+    fn admit(&self, earlier: Option<&Earlier>, identity: &Identity) -> Result<()> {
+        match earlier {
+            Some(earlier) if earlier.is_refused() => Err(earlier.refusal(self.session)),
+            Some(earlier) => earlier.check_settings(self.session, identity),
+            None => Ok(()),
+        }
+    }
+
+    async fn confirm_plan<O: Operation>(
+        &self,
+        operation: &mut O,
+        plan: &mut O::Plan,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
+        let resumed = earlier.filter(|it| self.is_by_id && it.continues());
+        if self.confirm.is_none() && resumed.is_none() {
+            return Ok(());
+        }
+        let questions = Box::pin(operation.questions(plan, earlier)).await?;
+        if let Some(earlier) = resumed.filter(|_| !questions.is_empty()) {
+            return Err(earlier.needs_confirmation());
+        }
+        self.ask(&questions).await?;
+        for question in &questions {
+            operation.accept(plan, &question.risk);
+        }
+        Ok(())
+    }
+
+    /// Fails unless every answer is yes. If nobody can answer, all questions are shown, and the error has all hints.
+    pub async fn ask(&self, questions: &[Question]) -> Result<()> {
+        let Some(confirm) = self.confirm else {
+            return Ok(());
+        };
+        let (mut refusal, mut hints) = (None, BTreeSet::new());
+        for question in questions {
+            match confirm.confirm(question).await {
+                Err(error) if error.kind() == Kind::Declined && !confirm.can_ask() => {
+                    hints.extend(error.hint().map(str::to_owned));
+                    refusal.get_or_insert(error);
+                }
+                answer => answer?,
+            }
+        }
+        match refusal {
+            Some(error) if hints.len() > 1 => {
+                Err(error.with_hint(Vec::from_iter(hints).join("; ")))
+            }
+            refusal => refusal.map_or(Ok(()), Err),
+        }
+    }
+
+    /// Opens the unfinished job. From now on it has the request of this run.
+    fn resume(&self, work: Work, earlier: Earlier) -> Result<Claimed> {
+        let folder = earlier.folder;
+        let opened = folder.open_store()?;
+        self.record(work, &folder)?;
+        if JOURNAL_LOST.is_in(&earlier.state) && opened.store.last_number() == 0 {
+            self.session.warn(&format!(
+                "the journal of job {} is from an earlier release; its work is repeated",
+                folder.id()
+            ));
+        }
+        let runs = RESUMED.of(&folder.state()?)?.unwrap_or(0) + 1;
+        let state = folder.update_state(|state| {
+            RESUMED.set(state, &runs);
+            self.note_run(state);
+        })?;
+        Ok(Claimed {
+            folder,
+            opened,
+            state,
+            is_resumed: true,
+        })
+    }
+
+    /// Starts a new job in the place of the earlier one, if any.
+    async fn start<O: Operation>(
+        &self,
+        operation: &O,
+        plan: &mut O::Plan,
+        mut earlier: Option<Earlier>,
+    ) -> Result<Claimed> {
+        if let Some(earlier) = earlier.as_ref().filter(|it| PLANNED.is_in(&it.state)) {
+            return Err(earlier.cannot_start_over());
+        }
+        if let Some(Fate::Replaced(Some(why))) = earlier.as_ref().map(|it| &it.fate) {
+            self.session.warn(why);
+        }
+        let taken_over = operation.make_room(plan, earlier.as_ref()).await?;
+        let inactive_tenants = earlier.as_ref().map(|it| it.folder.text(record::FILE));
+        let inactive_tenants = inactive_tenants.transpose()?.flatten();
+        let doubts = earlier.as_ref().map(Earlier::doubts).transpose()?;
+        let discard = |earlier: Earlier| {
+            for owed in earlier.folder.obligations()? {
+                if earlier.fate == Fate::Restarts || taken_over.contains(&owed) {
+                    earlier.folder.discharge(&owed)?;
+                }
+            }
+            operation.discard(sole(earlier.folder)?, &earlier.state)
+        };
+        // Obligations are recorded in one of the two jobs at any time.
+        if let Some(earlier) = earlier.take_if(|_| taken_over.is_empty()) {
+            discard(earlier)?;
+        }
+        let new = NewJob {
+            driver: self,
+            work: operation.work(),
+            taken_over: &taken_over,
+            doubts,
+            inactive_tenants,
+        };
+        let claimed = operation.begin(plan, new).await?;
+        earlier.map_or(Ok(()), discard)?;
+        Ok(claimed)
+    }
+
+    fn record(&self, work: Work, folder: &JobFolder) -> Result<()> {
+        let work = self.step_of.clone().unwrap_or(work);
+        self.request
+            .save(work, |name, bytes| folder.save(name, bytes))
+    }
+
+    fn note_run(&self, state: &mut State) {
+        SKIPS_INDEX_WAIT.remove(state);
+        if self.request.limits.skips_index_wait && self.request.work.may_skip_index_wait() {
+            SKIPS_INDEX_WAIT.set(state, &true);
+        }
+        if let Some(run) = self.run {
+            RUN.set(state, &run.to_string());
+        }
+    }
+}
+
+/// A job that is about to be created.
+pub(super) struct NewJob<'a> {
+    pub driver: &'a Driver<'a>,
+    work: Work,
+    taken_over: &'a [Obligation],
+    /// Set if it replaces a job: what that one has left in doubt in each collection.
+    doubts: Option<Vec<(String, Vec<u8>)>>,
+    /// The record of the tenants that the earlier job has created as inactive.
+    inactive_tenants: Option<String>,
+}
+
+impl NewJob<'_> {
+    /// Creates the job with an empty journal. The request, the files that `fill` writes and the state as `note` changes it
+    /// appear together with the job, because it cannot continue without them.
+    pub fn create(
+        self,
+        identity: Identity,
+        fill: impl FnOnce(&JobFolder) -> Result<()>,
+        note: impl FnOnce(&mut State),
+    ) -> Result<Claimed> {
+        let session = self.driver.session;
+        let spec = Spec {
+            identity,
+            tuning: session.tuning.clone(),
+        };
+        let folder = session.state.create_with(&spec, session.store, |folder| {
+            folder.update_state(|state| {
+                state.reached.clone_from(&session.reached);
+                self.driver.note_run(state);
+                if let Some(partition) = &self.driver.request.partition {
+                    RUN_ID.set(state, &partition.run_id);
+                    SHARES.set(state, &partition.count);
+                }
+                if self.doubts.is_some() {
+                    REPLACES.set(state);
+                }
+                note(state);
+            })?;
+            self.driver.record(self.work, folder)?;
+            for owed in self.taken_over {
+                folder.save_obligation(owed)?;
+            }
+            if let Some(text) = &self.inactive_tenants {
+                folder.save(record::FILE, text.as_bytes())?;
+            }
+            for (collection, bytes) in self.doubts.iter().flatten().filter(|it| !it.1.is_empty()) {
+                folder.save_doubts(collection, bytes)?;
+            }
+            fill(folder)
+        })?;
+        Ok(Claimed {
+            opened: folder.open_store()?,
+            state: folder.state()?,
+            folder: Arc::new(folder),
+            is_resumed: false,
+        })
+    }
+}
+
+/// The folder of a job that nothing else in this process uses any more.
+pub(super) fn sole(folder: Arc<JobFolder>) -> Result<JobFolder> {
+    Arc::try_unwrap(folder)
+        .map_err(|folder| Error::new(Kind::Locked, format!("job {} is still in use", folder.id())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::Tuning;
+    use crate::journal::{StateDir, StoreKind};
+
+    fn earlier(state: &tempfile::TempDir) -> Earlier {
+        let spec = Spec {
+            identity: Identity::of(JobKind::Backup, "Article", "/a"),
+            tuning: Tuning::default(),
+        };
+        let jobs = StateDir::open(state.path()).unwrap();
+        let folder = jobs.create(&spec, StoreKind::File).unwrap();
+        Earlier {
+            state: folder.state().unwrap(),
+            folder: Arc::new(folder),
+            fate: Fate::Continues,
+        }
+    }
+
+    #[test]
+    fn a_job_whose_journal_is_lost_may_have_committed() {
+        let state = tempfile::tempdir().unwrap();
+        let mut earlier = earlier(&state);
+        assert!(!earlier.has_committed().unwrap());
+        JOURNAL_LOST.set(&mut earlier.state);
+        assert!(earlier.has_committed().unwrap());
+    }
+
+    #[test]
+    fn activated_tenants_are_known_for_each_collection() {
+        let state = tempfile::tempdir().unwrap();
+        let earlier = earlier(&state);
+        for (collection, tenant) in [("Article", "a"), ("Author", "b"), ("Article", "c")] {
+            let owed = Obligation::WokenTenants {
+                url: "http://localhost:8080".into(),
+                collection: collection.into(),
+                tenants: vec![tenant.into()],
+            };
+            earlier.folder.save_obligation(&owed).unwrap();
+        }
+        let activated = earlier.activated(&CollectionName::parse("Article").unwrap());
+        assert_eq!(Vec::from_iter(activated.unwrap()), ["a", "c"]);
+    }
+}

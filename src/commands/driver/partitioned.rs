@@ -1,0 +1,277 @@
+//! The shares of a partitioned job in its checkpoint: which are done, how one begins, and how all join the whole job.
+//!
+//! `partitioned/<run id>/whole` is the log of the whole job. Beside it, a folder with the id of that job has a log
+//! `share-<n>` for each share that has begun, and an object `done/<n>` for each that is committed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::archive::Workspace;
+use crate::commands::driver::checkpoint::take_over;
+use crate::commands::live::identity::Marks;
+use crate::commands::live::{indexes, obligations};
+use crate::commands::session::Session;
+use crate::commands::session::notes::RESUMED;
+use crate::commands::session::server::Server;
+use crate::commands::session::shares::{JOINED, PLANNED, Part, RUN_ID, SHARE, SHARE_DONE, SHARES};
+use crate::error::{Error, Kind, Result};
+use crate::job::{JobId, JobKind, Lane, Tally};
+use crate::journal::checkpoint::{Seed, ShareRecord};
+use crate::journal::{Checkpoint, JobFolder, State, StateDir};
+use crate::model::CollectionName;
+use crate::weaviate::Role;
+
+const FOLDER: &str = "partitioned";
+
+/// The name of the log of the whole job.
+pub(crate) fn log_of_whole(run_id: &str) -> String {
+    format!("{FOLDER}/{run_id}/whole")
+}
+
+/// The logs of all partitioned jobs, without those of their shares.
+pub(crate) fn logs_of_wholes(checkpoint: &Checkpoint) -> Result<Vec<String>> {
+    let listed = checkpoint.storage().list(FOLDER)?;
+    Ok(listed.iter().map(|(name, _)| log_of_whole(name)).collect())
+}
+
+/// Deletes the logs that have no job any more, with those of their shares.
+pub(crate) fn delete_empty_logs(checkpoint: &Checkpoint) -> Result<()> {
+    let delete = |log: &String| {
+        let folder = log.strip_suffix("/whole").unwrap_or(log);
+        checkpoint.storage().remove(folder)
+    };
+    checkpoint.empty_logs().iter().try_for_each(delete)
+}
+
+/// The shares of one job.
+pub(crate) struct Shares<'a> {
+    checkpoint: &'a Checkpoint,
+    pub run_id: String,
+    pub count: u32,
+    job: JobId,
+}
+
+impl<'a> Shares<'a> {
+    /// `None` if the job is not partitioned.
+    pub fn of(checkpoint: &'a Checkpoint, job: &State) -> Result<Option<Self>> {
+        let noted = RUN_ID.of(job)?.zip(SHARES.of(job)?);
+        Ok(noted.map(|(run_id, count)| Shares {
+            checkpoint,
+            run_id,
+            count,
+            job: job.job.clone(),
+        }))
+    }
+
+    fn key(&self, name: &str) -> String {
+        format!("{FOLDER}/{}/{}/{name}", self.run_id, self.job)
+    }
+
+    pub fn log(&self, index: u32) -> String {
+        self.key(&format!("share-{index}"))
+    }
+
+    /// The numbers in the names of a folder that begin with `start`.
+    fn numbers(&self, folder: &str, start: &str) -> Result<BTreeSet<u32>> {
+        let key = self.key(folder);
+        let listed = self.checkpoint.storage().list(key.trim_end_matches('/'))?;
+        let number = |(name, _): &(String, u64)| name.strip_prefix(start)?.parse().ok();
+        Ok(listed.iter().filter_map(number).collect())
+    }
+
+    /// The shares that are not committed.
+    pub fn missing(&self) -> Result<Vec<u32>> {
+        let done = self.numbers("done", "")?;
+        Ok((0..self.count).filter(|it| !done.contains(it)).collect())
+    }
+
+    /// Says that a share is committed. Its log has the proof.
+    pub fn mark_done(&self, index: u32) -> Result<()> {
+        let storage = self.checkpoint.storage();
+        storage.make_folder(&self.key("done"))?;
+        let key = self.key(&format!("done/{index}"));
+        storage.create(&key, b"").map(drop)
+    }
+
+    pub fn record(&self, index: u32) -> Result<Option<ShareRecord<'a>>> {
+        self.checkpoint.share(&self.log(index))
+    }
+
+    /// The whole job, which must be in focus, to make shares from.
+    pub fn seed(&self) -> Seed {
+        let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
+        self.checkpoint.seed(&skipped)
+    }
+
+    /// Makes a share from the whole job. Its log must be in focus and held.
+    pub fn begin(&self, index: u32, seed: &Seed) -> Result<()> {
+        self.checkpoint.branch(&self.log(index), seed, || {
+            let folder = &StateDir::look(self.checkpoint.path()).open_job(&self.job)?;
+            // They stay with the whole job.
+            for owed in folder.obligations()? {
+                folder.discharge(&owed)?;
+            }
+            let state = folder.update_state(|state| {
+                SHARE.set(state, &index);
+                (state.total, state.stopped) = (None, None);
+            })?;
+            // Other shares may overwrite these objects, which gives them new times.
+            for name in targets(&state)? {
+                let mut marks = Marks::read(folder, &state, &name)?;
+                marks.witnesses.clear();
+                marks.save(folder)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Adds what all shares have done to the whole job, which must be in focus and held. Safe to repeat.
+    pub fn join(&self, session: &Session) -> Result<()> {
+        let folder = session.state.open_job(&self.job)?;
+        let before = folder.state()?;
+        if JOINED.is_in(&before) {
+            return Ok(());
+        }
+        let (opened, names) = (folder.open_store()?, targets(&before)?);
+        let (mut store, mut job, mut after) = (opened.store, opened.job, before.clone());
+        let mut witnesses = vec![Vec::new(); names.len()];
+        for index in 0..self.count {
+            session.stop.check()?;
+            let share = self.record(index)?.filter(|it| SHARE_DONE.is_in(&it.state));
+            let share = share.ok_or_else(|| self.lost(index))?;
+            let (part, count) = (Part::of(&share.state)?, self.count);
+            let is_its = |lane: &Lane| Part::Share { index, count }.has(lane.id);
+            if !matches!(part, Some(Part::Share { index: own, .. }) if own == index) {
+                return Err(self.lost(index));
+            }
+            if job.open_lanes().any(is_its) {
+                job = share.add_to(&folder, &mut *store, job)?;
+            }
+            after.take_notes(&share.state, &before);
+            after.retries += share.state.retries;
+            after.repeats += share.state.repeats;
+            for (name, all) in names.iter().zip(&mut witnesses) {
+                let text = share.identity(Marks::key(&before.spec.identity, name).as_deref())?;
+                let marks = text.as_deref().map(Marks::parse).transpose()?;
+                all.extend(marks.into_iter().flat_map(|it| it.witnesses).take(4));
+            }
+        }
+        if let Some(lane) = job.open_lanes().next() {
+            return Err(self.lost(lane.id % self.count));
+        }
+        for (name, all) in names.iter().zip(witnesses).filter(|it| !it.1.is_empty()) {
+            let mut marks = Marks::read(&folder, &before, name)?;
+            marks.witnesses.clear();
+            marks.add(all);
+            marks.save(&folder)?;
+        }
+        SHARE.remove(&mut after);
+        SHARE_DONE.remove(&mut after);
+        RESUMED.remove(&mut after);
+        JOINED.set(&mut after);
+        after.tally = job.tally;
+        folder.write_state(&after)
+    }
+
+    fn lost(&self, index: u32) -> Error {
+        let (storage, log) = (self.checkpoint.storage(), self.log(index));
+        let message = format!(
+            "share {index} is marked as done, but `{}` does not hold it",
+            storage.path(&log).display()
+        );
+        let mark = storage.path(&self.key(&format!("done/{index}")));
+        Error::new(Kind::JournalDamaged, message).with_hint(format!(
+            "delete that folder and `{}`, then run the task of that share again",
+            mark.display()
+        ))
+    }
+
+    /// Deletes the blobs of the shares of a job that has ended. Their last records stay, because they stop late processes.
+    pub fn delete_blobs(&self) {
+        for index in self.numbers("", "share-").unwrap_or_default() {
+            // They only take space until `jobs prune`.
+            let data = format!("{}/data", self.log(index));
+            let _ = self.checkpoint.storage().remove(&data);
+        }
+    }
+
+    /// Stops the shares that have begun and are not done, and undoes their temporary changes. Leaves the whole job in focus.
+    pub async fn cancel(&self, session: &Session, server: &Server) -> Result<()> {
+        let (begun, checkpoint) = (self.numbers("", "share-")?, self.checkpoint);
+        for index in self.missing()?.into_iter().filter(|it| begun.contains(it)) {
+            let log = self.log(index);
+            checkpoint.focus(&log)?;
+            let _hold = take_over(session, checkpoint, &log).await?;
+            // A share that was killed as it began has no folder.
+            if session.state.folder(&self.job).exists() {
+                let folder = session.state.open_job(&self.job)?;
+                indexes::put_back(session, &server.client(Role::Target)?, &folder).await?;
+            }
+            if !session.state.obligations_of(&self.job)?.is_empty() {
+                let folder: JobFolder = session.state.open_job(&self.job)?;
+                let client = server.client(Role::Target)?;
+                obligations::put_back(session, (&folder, &folder.state()?), &client).await?;
+            }
+        }
+        checkpoint.focus(&log_of_whole(&self.run_id))
+    }
+}
+
+/// The collections that a job writes.
+fn targets(state: &State) -> Result<Vec<CollectionName>> {
+    let identity = &state.spec.identity;
+    let names = identity
+        .targets()
+        .filter(|_| identity.kind == JobKind::Restore);
+    names.map(CollectionName::parse).collect()
+}
+
+/// Shows what the shares have done in the local copy of each partitioned job, or of one. It counts as running while a
+/// process works on a share, and for `gap` after a share's last record.
+pub(crate) fn add_up_shares(
+    checkpoint: &Checkpoint,
+    only: Option<&JobId>,
+    gap: Duration,
+) -> Result<()> {
+    let local = StateDir::look(checkpoint.path());
+    let states = local.jobs()?.into_iter().filter_map(|it| it.state.ok());
+    for whole in states.filter(|it| only.is_none_or(|id| *id == it.job)) {
+        let is_in_shares = PLANNED.is_in(&whole) && !JOINED.is_in(&whole);
+        let Some(shares) = Shares::of(checkpoint, &whole)?.filter(|_| is_in_shares) else {
+            checkpoint.note_sharer(&whole.job, None);
+            continue;
+        };
+        let (mut tally, mut retries) = (Tally::default(), 0);
+        let (mut done, mut running, mut holder) = (0, 0, None);
+        for index in shares.numbers("", "share-")? {
+            let Some(share) = shares.record(index)? else {
+                continue;
+            };
+            let own = share.state.tally;
+            tally.accepted += own.accepted;
+            tally.rejected += own.rejected;
+            tally.bytes += own.bytes;
+            tally.batches += own.batches;
+            retries += share.state.retries;
+            done += u32::from(SHARE_DONE.is_in(&share.state));
+            running += u32::from(share.holder().is_some());
+            let lately = share.writer_within(gap).filter(|_| !gap.is_zero());
+            holder = share.holder().or(holder).or(lately);
+        }
+        let stage = format!("{done} of {} shares done, {running} running", shares.count);
+        let progress = json!({
+            "schema": 1, "stage": stage, "stopping": false,
+            "objects_done": tally.accepted + tally.rejected, "objects_rejected": tally.rejected,
+            "objects_total": whole.total, "bytes": tally.bytes, "batches": tally.batches, "retries": retries,
+            "shares": shares.count, "shares_done": done, "shares_running": running,
+        });
+        local.write_progress(&whole.job, progress.to_string().as_bytes())?;
+        local.open_job(&whole.job)?.note_state(|state| {
+            (state.tally, state.retries, state.stage) = (tally, retries, stage);
+        })?;
+        checkpoint.note_sharer(&whole.job, holder);
+    }
+    Ok(())
+}

@@ -1,0 +1,79 @@
+//! Converts an unfinished job of the first release (journal records 2) into a job whose journal is lost.
+//!
+//! Its plain files say what it has changed and what identifies its collection, so they are brought into today's form. Its
+//! progress is not kept: every object is moved again. The names here are those that the release wrote.
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::commands::live::identity::{Marks, Witness};
+use crate::commands::session::notes::{JOURNAL_LOST, began};
+use crate::error::{Error, Kind, Result};
+use crate::job::JobKind;
+use crate::journal::{JobFolder, Note, Obligation, State};
+use crate::weaviate::Incarnation;
+
+/// Converts the job if the first release has left it, and returns its state. Safe to repeat after a crash, because the
+/// journal is set aside last.
+pub(in crate::commands) fn convert_job(folder: &JobFolder) -> Result<State> {
+    let state = folder.state()?;
+    // That release did not record its connection, so the journals of most other jobs need not be opened.
+    if state.is_done || state.reached.is_some() || !folder.has_journal_of_first_release() {
+        return Ok(state);
+    }
+    let mut marks = Marks::of_shards(shards(folder, &state)?);
+    marks.add(witnesses(folder, &state)?);
+    marks.save(folder)?;
+    let began = began(&state)?;
+    folder.update_state(|state| {
+        JOURNAL_LOST.set(state);
+        state.commit_number = 0;
+        for (name, value) in &mut state.spec.identity.settings {
+            if name == "inactive tenants" && value == "woken" {
+                "activated".clone_into(value);
+            }
+        }
+        // The clear began right after its archive was compared with the collection.
+        if Note::<String>::named("saved").is_in(state) {
+            Note::named("last update archived").set(state, &began);
+        }
+    })?;
+    folder.set_journal_aside()?;
+    folder.state()
+}
+
+/// The shards of the job's collection. A restore had them in its obligations first, and in a note later.
+fn shards(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
+    if let Some(noted) = Note::<String>::named("incarnation").of(state)? {
+        return Ok(Incarnation::from_text(&noted).shards);
+    }
+    let created = folder
+        .obligations()?
+        .into_iter()
+        .find_map(|owed| match owed {
+            Obligation::CreatedCollection { shards, .. } if !shards.is_empty() => Some(shards),
+            _ => None,
+        });
+    Ok(created.or(state.incarnation.clone()).unwrap_or_default())
+}
+
+/// A restore had its witnesses only in the journal.
+fn witnesses(folder: &JobFolder, state: &State) -> Result<Vec<Witness>> {
+    #[derive(Default, Deserialize)]
+    struct ClearedCollection {
+        witnesses: Vec<Witness>,
+    }
+    match state.spec.identity.kind {
+        JobKind::Backup => decode(Note::named("witnesses").of(state)?),
+        JobKind::Clear => Ok(decode::<ClearedCollection>(folder.definition()?)?.witnesses),
+        JobKind::Restore | JobKind::Copy => Ok(Vec::new()),
+    }
+}
+
+fn decode<T: Default + DeserializeOwned>(text: Option<String>) -> Result<T> {
+    let decoded = text.map_or(Ok(T::default()), |text| serde_json::from_str(&text));
+    decoded.map_err(|cause| {
+        let message = "cannot read the objects that identify the job's collection";
+        Error::new(Kind::JournalDamaged, message).with_cause(cause)
+    })
+}

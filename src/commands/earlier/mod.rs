@@ -1,0 +1,167 @@
+//! The unfinished job that a new command meets, and what happens to it.
+
+pub(super) mod first_release;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::commands::session::notes::JOURNAL_LOST;
+use crate::commands::session::{Session, Unfinished, describe, kept};
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::{Identity, JobKind};
+use crate::journal::{JobFolder, Obligation, State};
+use crate::model::CollectionName;
+
+/// The unfinished job with the same key. It is locked; its journal is not open.
+pub(super) struct Earlier {
+    pub folder: Arc<JobFolder>,
+    pub state: State,
+    pub fate: Fate,
+}
+
+/// What happens to an unfinished job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// The user has not said what to do with it.
+    Refused,
+    Continues,
+    /// It is undone, as the user has asked, and a new job starts.
+    Restarts,
+    /// It cannot continue, and a new job starts. With the reason, if the user should know it.
+    Replaced(Option<String>),
+}
+
+impl Earlier {
+    /// Finds and locks the unfinished job with this key.
+    pub fn find(session: &Session, key: &Identity, wish: Unfinished) -> Result<Option<Self>> {
+        let fate = match wish {
+            Unfinished::Refuse => Fate::Refused,
+            Unfinished::Resume => Fate::Continues,
+            Unfinished::Restart => Fate::Restarts,
+        };
+        let Some((folder, mut state)) = session.unfinished(key)? else {
+            return Ok(None);
+        };
+        if fate != Fate::Refused && !session.is_dry_run {
+            state = first_release::convert_job(&folder)?;
+        }
+        Ok(Some(Earlier {
+            folder: Arc::new(folder),
+            state,
+            fate,
+        }))
+    }
+
+    pub fn continues(&self) -> bool {
+        self.fate == Fate::Continues
+    }
+
+    pub fn is_refused(&self) -> bool {
+        self.fate == Fate::Refused
+    }
+
+    /// The folder and the state.
+    pub fn job(&self) -> (&JobFolder, &State) {
+        (&self.folder, &self.state)
+    }
+
+    /// What the job has left in doubt in each collection that it writes.
+    pub fn doubts(&self) -> Result<Vec<(String, Vec<u8>)>> {
+        let identity = &self.state.spec.identity;
+        let writes = matches!(identity.kind, JobKind::Restore | JobKind::Copy);
+        let of = |name: &str| Ok((name.to_owned(), self.folder.doubts(name)?));
+        identity.targets().filter(|_| writes).map(of).collect()
+    }
+
+    /// True if the job has committed a batch, or may have. Opens its journal.
+    pub fn has_committed(&self) -> Result<bool> {
+        Ok(JOURNAL_LOST.is_in(&self.state) || self.folder.open_store()?.job.tally.batches > 0)
+    }
+
+    /// The tenants of a collection that the job has activated and not deactivated again.
+    pub fn activated(&self, name: &CollectionName) -> Result<BTreeSet<String>> {
+        let owed = self.folder.obligations()?.into_iter();
+        let activated = owed.filter_map(|owed| match owed {
+            Obligation::WokenTenants {
+                collection,
+                tenants,
+                ..
+            } if collection == name.as_str() => Some(tenants),
+            _ => None,
+        });
+        Ok(activated.flatten().collect())
+    }
+
+    /// Refuses to continue the job if the request differs from the job's in more than its limits.
+    pub fn check_settings(&self, session: &Session, asked: &Identity) -> Result<()> {
+        let differences = self.state.spec.identity.differences(asked);
+        if differences.is_empty() || !self.continues() {
+            return Ok(());
+        }
+        session.reporter.event(&Event::Differences(&differences));
+        let names = differences.iter().map(|(name, ..)| format!("`{name}`"));
+        let message = format!(
+            "job {} was started with different settings: {}",
+            self.state.job,
+            names.collect::<Vec<_>>().join(", ")
+        );
+        Err(Error::new(Kind::Mismatch, message)
+            .with_hint("use the settings of the first run, or pass --restart to start over"))
+    }
+
+    /// The error that leaves the decision to the user.
+    pub fn refusal(&self, session: &Session) -> Error {
+        let State { job, stopped, .. } = &self.state;
+        // After a kill the summary is a little behind; the journal is not. Opening it changes its files.
+        let opened = (!session.is_dry_run).then(|| self.folder.open_store().ok());
+        let tally = opened.flatten().map_or(self.state.tally, |it| it.job.tally);
+        let why = stopped.as_ref().map(|it| format!(": {}", it.message));
+        let message = format!(
+            "an earlier {} of {} is unfinished (job {job}){}",
+            self.state.spec.identity.noun(),
+            describe(&self.state.spec.identity),
+            why.unwrap_or_default()
+        );
+        let hint = match (&self.state.reached, &session.reached) {
+            (Some(there), Some(here)) if there.url != here.url => format!(
+                "that job belongs to {}, and this run connects to {}; run `elysiactl jobs resume {job}` or `elysiactl jobs cancel {job}` first, or use another --state-dir for each server",
+                there.url, here.url
+            ),
+            _ => "pass --resume to continue, or --restart to start over".to_owned(),
+        };
+        Error::new(Kind::Mismatch, message)
+            .with_kept(kept(&self.state, &tally))
+            .with_hint(hint)
+    }
+
+    /// The error for a partitioned job that cannot continue. One task cannot start over for all.
+    pub fn cannot_start_over(&self) -> Error {
+        let (job, mut message) = (&self.state.job, String::new());
+        if let Fate::Replaced(Some(why)) = &self.fate {
+            // What follows the reason is what another job would do.
+            message = format!("{}; ", why.rsplit_once("; ").map_or(&**why, |it| it.0));
+        }
+        message += &format!("job {job} is partitioned and cannot start over by itself");
+        Error::new(Kind::Mismatch, message).with_hint(format!(
+            "run `elysiactl jobs cancel {job}`, then start its tasks again"
+        ))
+    }
+
+    /// The error for a job that is resumed by its id although its plan must be confirmed again.
+    pub fn needs_confirmation(&self) -> Error {
+        let command = match self.state.spec.identity.kind {
+            JobKind::Restore => "restore --merge",
+            JobKind::Copy => "copy --merge",
+            JobKind::Backup | JobKind::Clear => "clear",
+        };
+        let message = format!(
+            "job {} has not changed anything yet, and collection `{}` cannot be identified as the confirmed one, or has grown",
+            self.state.job,
+            self.state.collection()
+        );
+        Error::new(Kind::Mismatch, message).with_hint(format!(
+            "run `elysiactl col {command} … --resume` to see and confirm the plan; if you know that it is the same collection, pass --moved"
+        ))
+    }
+}

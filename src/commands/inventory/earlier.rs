@@ -1,0 +1,181 @@
+//! The archives before a given one: the one to use if it is damaged, and the one against which it has lost objects.
+//!
+//! Only as many archives are opened as the answer needs, because a destination may have thousands.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::archive::Archive;
+use crate::catalog::{Entry, Verification};
+use crate::commands::inventory::archived::{
+    Archived, entry, entry_at, split_name, stamp, stamp_of,
+};
+use crate::commands::session::Session;
+use crate::count::{counted, grouped};
+use crate::error::Result;
+use crate::storage::{self, Staging, Storage};
+
+/// The number of archives that are opened for a warning.
+const MOST_OPENED: usize = 60;
+
+/// An archive that is empty, or has under half of the objects of an earlier one.
+#[derive(Clone, Debug)]
+pub(crate) struct Shrinkage {
+    pub later: Entry,
+    pub earlier: Entry,
+}
+
+/// What an archive is compared with.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Baseline {
+    /// The archive before it, so that each loss is reported once.
+    Previous,
+    /// The last archive before it that has objects.
+    LastWithObjects,
+}
+
+impl Shrinkage {
+    /// `earlier` are the good archives of the same group, newest first.
+    pub(super) fn of(
+        later: &Entry,
+        mut earlier: impl Iterator<Item = Entry>,
+        baseline: Baseline,
+    ) -> Option<Self> {
+        let earlier = earlier.find(|it| baseline == Baseline::Previous || it.object_count > 0)?;
+        (later.object_count.saturating_mul(2) < earlier.object_count).then(|| Shrinkage {
+            later: later.clone(),
+            earlier,
+        })
+    }
+}
+
+impl fmt::Display for Shrinkage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Shrinkage { later, earlier } = self;
+        write!(
+            f,
+            "`{}` has shrunk: `{}` holds {}, and the earlier `{}` holds {}",
+            later.collection,
+            later.file,
+            counted(later.object_count, "object"),
+            earlier.file,
+            grouped(earlier.object_count)
+        )
+    }
+}
+
+/// The folder or the bucket of some archives.
+struct Folder {
+    storage: Arc<dyn Storage>,
+    names: Vec<String>,
+}
+
+impl Folder {
+    fn read(session: &Session, path: &Path) -> Result<Self> {
+        // A warning or a hint is not worth a long wait.
+        let storage = storage::open(path, &session.hurried().context().policy)?;
+        let names = storage
+            .list("")?
+            .into_iter()
+            .map(|(name, _)| name)
+            .collect();
+        Ok(Folder { storage, names })
+    }
+
+    /// The good archives of a collection whose names have an earlier stamp, newest first. Opens at most `most`.
+    fn before(
+        &self,
+        collection: &str,
+        stamp: &str,
+        most: usize,
+    ) -> impl Iterator<Item = Entry> + use<'_> {
+        let stamped = self.names.iter();
+        let stamped = stamped.filter_map(|name| Some((stamp_of(name, collection)?, name)));
+        let mut names: Vec<(&str, &String)> = stamped.filter(|it| it.0 < stamp).collect();
+        names.sort_unstable();
+        names.into_iter().rev().take(most).filter_map(|(_, name)| {
+            let archive = Archive::find_ours(&self.storage, name).ok()??;
+            if let Some(base) = archive.base().ok()? {
+                self.good_entry(&base)?;
+            }
+            self.good_entry(&archive)
+        })
+    }
+
+    fn good_entry(&self, archive: &Archive) -> Option<Entry> {
+        let entry = entry(archive);
+        let verification = Verification::of(&*self.storage, &entry.file, &entry.seal).ok()?;
+        let archived = Archived {
+            entry,
+            verification,
+        };
+        archived.status().is_good().then_some(archived.entry)
+    }
+
+    fn is_encrypted(&self, entry: &Entry) -> bool {
+        let [_, report] = Staging::of(&*self.storage, &entry.file).reports();
+        self.names.contains(&report)
+    }
+
+    /// Those of them that can replace `later`.
+    fn of_group_before(&self, later: &Entry, most: usize) -> impl Iterator<Item = Entry> + use<'_> {
+        let (start, group) = (stamp(later.timestamp), later.group());
+        let own = stamp_of(&later.file, &later.collection).unwrap_or(&start);
+        let earlier = self.before(&later.collection, own, most);
+        earlier.filter(move |entry| entry.group() == group)
+    }
+}
+
+fn folder_of(archive: &Path) -> &Path {
+    archive.parent().unwrap_or(Path::new(""))
+}
+
+/// Warns about each of these archives that has lost most of its objects, and returns them. Also warns if a new one
+/// is no longer encrypted. What cannot be read is no reason for a warning.
+pub(crate) fn warn_of_shrinkage(
+    session: &Session,
+    archives: &[PathBuf],
+    baseline: Baseline,
+) -> Vec<Shrinkage> {
+    let mut folders: BTreeMap<&Path, Option<Folder>> = BTreeMap::new();
+    let mut found = Vec::new();
+    for path in archives {
+        let folder = folders.entry(folder_of(path));
+        if let Some(folder) = folder.or_insert_with_key(|path| Folder::read(session, path).ok())
+            && let Ok(later) = entry_at(&folder.storage, path)
+        {
+            let mut earlier = folder.of_group_before(&later, MOST_OPENED).peekable();
+            if let Some(last) = earlier.peek().filter(|it| folder.is_encrypted(it))
+                && baseline == Baseline::Previous
+                && !folder.is_encrypted(&later)
+            {
+                session.warn(&format!(
+                    "`{}` is not encrypted, and `{}` is; was --encrypt-to or --passphrase-file left out?",
+                    later.file, last.file
+                ));
+            }
+            found.extend(Shrinkage::of(&later, earlier, baseline));
+        }
+    }
+    found.iter().for_each(|it| session.warn(&it.to_string()));
+    found
+}
+
+/// The next older good archive that can replace this one, with its path.
+pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<(Entry, PathBuf)> {
+    let folder = Folder::read(session, folder_of(path)).ok()?;
+    let older = match entry_at(&folder.storage, path) {
+        Ok(later) => folder.of_group_before(&later, usize::MAX).next()?,
+        // Only its name tells what it has held.
+        Err(_) => {
+            let name = path.file_name()?.to_str()?;
+            let (collection, _) = split_name(name)?;
+            let mut earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
+            earlier.find(Entry::is_of_everything)?
+        }
+    };
+    let path = folder.storage.path(&older.file);
+    Some((older, path))
+}

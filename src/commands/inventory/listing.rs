@@ -1,0 +1,453 @@
+//! Lists the archives at a destination.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::archive::{Archive, Outline, short_name};
+use crate::catalog::{self, DrillMark, Entry, Verification};
+use crate::commands::inventory::archived::{Archived, Status, entry, split_name, stamp, stamp_of};
+use crate::commands::inventory::{Scope, open};
+use crate::commands::session::Session;
+use crate::count::some_of;
+use crate::error::{Error, Kind, Result};
+use crate::model::{CollectionName, is_meant, matches_glob, selected_by};
+use crate::storage::{Staging, Storage};
+
+/// The number of archives that are opened at the same time in a folder.
+const IN_FOLDER: usize = 8;
+
+/// The same in an object store, whose answers take longer.
+const IN_STORE: usize = 32;
+
+/// The archives at a destination, by collection and time.
+#[derive(Default)]
+pub struct Listing {
+    /// The archives that could be opened.
+    pub archives: Vec<Archived>,
+    /// The names of the others that look like archives, with the reasons.
+    pub unreadable: Vec<(String, Error)>,
+    /// All names at the destination.
+    pub(super) names: BTreeMap<String, u64>,
+    /// The drills, oldest first. Only [`list_archives`] reads them.
+    pub(crate) drills: Vec<DrillMark>,
+    /// Also those of archives that were narrowed out.
+    pub(super) outlines: Outlines,
+    /// The differentials whose base is missing or damaged, each with a warning.
+    orphans: Vec<String>,
+}
+
+/// The outlines of the archives of version 2.0, by their names.
+pub(super) type Outlines = BTreeMap<String, Outline>;
+
+impl Listing {
+    /// Opens every archive at the destination.
+    pub(super) fn read(storage: &Arc<dyn Storage>) -> Result<Self> {
+        Listing::with(storage, &[], |_| true)
+    }
+
+    /// Opens the archives that have the names which backups of this collection give.
+    pub(in crate::commands) fn of_collection(
+        storage: &Arc<dyn Storage>,
+        collection: &str,
+    ) -> Result<Self> {
+        let start = short_name(collection);
+        let is_wanted = |name: &str| {
+            let rest = name.strip_prefix(&start).unwrap_or_default();
+            rest.starts_with("_full_") || rest.starts_with("_diff_")
+        };
+        let mut listing = Listing::with(storage, &catalog::cached(&**storage)?, is_wanted)?;
+        listing
+            .archives
+            .retain(|it| it.entry.collection == collection);
+        Ok(listing)
+    }
+
+    /// Opens the archives with wanted names that are not among the `known` ones.
+    pub(super) fn with(
+        storage: &Arc<dyn Storage>,
+        known: &[Entry],
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Self> {
+        let names: BTreeMap<String, u64> = storage.list("")?.into_iter().collect();
+        let shown: Vec<(&str, u64)> = names
+            .iter()
+            .filter(|(name, _)| !name.starts_with('.') && is_wanted(name))
+            .map(|(name, length)| (name.as_str(), *length))
+            .collect();
+        let known: BTreeMap<&str, &Entry> = known.iter().map(|it| (it.file.as_str(), it)).collect();
+        let is_deleted: BTreeSet<String> = catalog::leftovers(names.keys().map(String::as_str))
+            .into_iter()
+            .collect();
+        let look = |(name, length): (&str, u64)| -> Result<Option<(Archived, Outline)>> {
+            let known = known.get(name).filter(|entry| is_as_known(entry, length));
+            let entry = match known.filter(|_| !is_deleted.contains(name)) {
+                Some(entry) => Some(((*entry).clone(), Outline::default())),
+                None => Archive::find_ours(storage, name)?.map(|it| (entry(&it), it.outline())),
+            };
+            let Some((entry, outline)) = entry else {
+                let reports = Staging::of(&**storage, name).reports();
+                let was_finished = reports.iter().any(|key| names.contains_key(key));
+                return match was_finished && !is_deleted.contains(name) {
+                    true => Err(unrecognisable(&storage.path(name))),
+                    false => Ok(None),
+                };
+            };
+            let is_verified = names.contains_key(&Verification::key(name));
+            let verification = match is_verified {
+                true => Verification::of(&**storage, name, &entry.seal)?,
+                false => None,
+            };
+            let archived = Archived {
+                entry,
+                verification,
+            };
+            Ok(Some((archived, outline)))
+        };
+        let mut listing = Listing::default();
+        for (place, outcome) in in_parallel(&**storage, &shown, look) {
+            match outcome {
+                Ok(None) => {}
+                Ok(Some((archived, outline))) => {
+                    if outline != Outline::default() {
+                        listing
+                            .outlines
+                            .insert(archived.entry.file.clone(), outline);
+                    }
+                    listing.archives.push(archived);
+                }
+                Err(error) => match error.kind() {
+                    // It was deleted meanwhile.
+                    Kind::NotFound => {}
+                    // The storage cannot be reached, so nothing is known about any archive.
+                    Kind::Exhausted | Kind::Interrupted => return Err(error),
+                    _ => listing.unreadable.push((shown[place].0.to_owned(), error)),
+                },
+            }
+        }
+        listing
+            .archives
+            .sort_by_cached_key(|Archived { entry, .. }| {
+                let as_full = match catalog::is_differential(&entry.file) {
+                    true => catalog::twin_of(&entry.file),
+                    false => entry.file.clone(),
+                };
+                (entry.collection.clone(), entry.timestamp, as_full)
+            });
+        listing.names = names;
+        listing.find_orphans();
+        Ok(listing)
+    }
+
+    pub(crate) fn outline(&self, archived: &Archived) -> Outline {
+        let outline = self.outlines.get(&archived.entry.file);
+        outline.cloned().unwrap_or_default()
+    }
+
+    /// A differential without a sound base lacks objects.
+    fn find_orphans(&mut self) {
+        let sound = self.archives.iter().filter(|it| it.status() != Status::Bad);
+        let sound = sound.map(|it| (it.entry.file.clone(), it.entry.seal.clone()));
+        let sound: BTreeMap<String, String> = sound.collect();
+        for Archived { entry, .. } in &mut self.archives {
+            let outline = self.outlines.get(&entry.file);
+            if let Some(base) = outline.and_then(|it| it.features.base.as_ref())
+                && sound.get(&base.name) != Some(&base.seal)
+            {
+                entry.is_complete = false;
+                self.orphans.push(format!(
+                    "`{}` cannot be restored: its base `{}` is missing or damaged",
+                    entry.file, base.name
+                ));
+            }
+        }
+    }
+
+    /// Keeps only the archives that are meant. A name without an archive is an error.
+    pub(super) fn narrow(&mut self, scope: &Scope) -> Result<()> {
+        self.archives.retain(|archived| {
+            let cluster = scope.cluster.as_ref();
+            cluster.is_none_or(|cluster| archived.entry.cluster == *cluster)
+        });
+        let chosen = self.choose(&scope.collections)?;
+        self.archives
+            .retain(|archived| chosen.contains(&archived.entry.collection));
+        Ok(())
+    }
+
+    /// Refuses a label or an address that no archive has.
+    pub(super) fn check_cluster(&self, cluster: Option<&str>) -> Result<()> {
+        let all = self.archives.iter().map(|it| it.entry.cluster.as_str());
+        let all: BTreeSet<&str> = all.collect();
+        let Some(cluster) = cluster.filter(|it| !all.is_empty() && !all.contains(it)) else {
+            return Ok(());
+        };
+        let message = format!("there is no archive of cluster `{cluster}`");
+        let hint = format!("there are archives of {}", some_of(&Vec::from_iter(all)));
+        Err(Error::new(Kind::NotFound, message).with_hint(hint))
+    }
+
+    /// Leaves out the collections that these names or patterns select.
+    pub(super) fn exclude(&mut self, patterns: &[String]) {
+        let is_kept = |name: &str| !patterns.iter().any(|pattern| is_meant(pattern, name));
+        self.archives.retain(|it| is_kept(&it.entry.collection));
+        self.unreadable
+            .retain(|(file, _)| split_name(file).is_none_or(|it| is_kept(it.0)));
+    }
+
+    /// Leaves out the archives that were started at this time or later.
+    pub(super) fn keep_before(&mut self, time: jiff::Timestamp) {
+        self.archives.retain(|it| it.entry.timestamp < time);
+        let limit = stamp(time);
+        self.unreadable
+            .retain(|(file, _)| split_name(file).is_none_or(|it| *it.1 < *limit));
+    }
+
+    /// The collections that names or patterns select; all without any.
+    pub(super) fn choose(&self, patterns: &[String]) -> Result<BTreeSet<String>> {
+        let all = self.archives.iter().map(|it| it.entry.collection.as_str());
+        let all: BTreeSet<&str> = all.collect();
+        let mut chosen = BTreeSet::new();
+        for pattern in patterns {
+            let mut found = selected_by(pattern, all.iter().copied());
+            if let (true, Ok(name)) = (found.is_empty(), CollectionName::parse(pattern)) {
+                // The server capitalises the first letter of a name.
+                found.extend(all.get(name.as_str()));
+            }
+            if pattern.contains('/') {
+                let message = format!("`{pattern}` is not the name of a collection");
+                return Err(
+                    Error::new(Kind::Usage, message).with_hint("pass a destination with --from")
+                );
+            }
+            if found.is_empty() {
+                return Err(Error::new(
+                    Kind::NotFound,
+                    format!("there is no archive of `{pattern}`"),
+                )
+                .with_hint("run `elysiactl backups ls` for a list of archives"));
+            }
+            chosen.extend(found.into_iter().map(str::to_owned));
+        }
+        match patterns.is_empty() {
+            true => Ok(all.into_iter().map(str::to_owned).collect()),
+            false => Ok(chosen),
+        }
+    }
+
+    /// Refuses if the only archives of a selected collection are unreadable: it would be left out without an error.
+    pub(super) fn check_readable(&self, patterns: &[String]) -> Result<()> {
+        let known: BTreeSet<String> = self
+            .archives
+            .iter()
+            .map(|it| short_name(&it.entry.collection))
+            .collect();
+        let is_selected = |name: &str| {
+            patterns.is_empty() || patterns.iter().any(|pattern| matches_glob(pattern, name))
+        };
+        let is_lost = |name: &&str| is_selected(name) && !known.contains(*name);
+        let mut lost = self.unreadable.iter().filter_map(|(file, error)| {
+            let name = split_name(file).map(|(name, _)| name);
+            Some((name.filter(is_lost)?, error))
+        });
+        let Some((name, error)) = lost.next_back() else {
+            return Ok(());
+        };
+        let message = format!("no archive of `{name}` can be read");
+        Err(match (error.kind(), error.hint()) {
+            // The store refuses an archive that may be intact.
+            (kind @ (Kind::SourceRefused | Kind::Unauthorised), Some(hint)) => {
+                Error::new(kind, format!("{message}: {error}")).with_hint(hint)
+            }
+            _ => Error::new(Kind::Difference, message)
+                .with_hint("back the collection up again, or name the other collections"),
+        })
+    }
+
+    /// Warns about files that look like archives and count for nothing.
+    pub(super) fn warn(&self, session: &Session) {
+        for (_, error) in &self.unreadable {
+            session.warn(&format!("an archive is ignored: {error}"));
+        }
+        self.orphans.iter().for_each(|it| session.warn(it));
+    }
+
+    /// Warns about a destination that may be the wrong one.
+    pub(super) fn warn_if_empty(&self, session: &Session, storage: &dyn Storage) {
+        if self.archives.is_empty() {
+            session.warn(none_at(storage).message());
+        }
+    }
+
+    /// The archive that a user names. Warns if a newer one was passed over.
+    pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
+        let entries: Vec<Entry> = self.archives.iter().map(|it| it.entry.clone()).collect();
+        let good = self.archives.iter().filter(|it| it.status().is_good());
+        let good: BTreeSet<&str> = good.map(|it| it.entry.file.as_str()).collect();
+        let is_good = |entry: &Entry| good.contains(entry.file.as_str());
+        let file = catalog::select(&entries, wanted, is_good)?.file.clone();
+        let chosen = self.archives.iter().find(|it| it.entry.file == file);
+        let chosen = chosen.ok_or_else(|| Error::new(Kind::NotFound, "the archive is missing"))?;
+        let is_newer = |it: &&Archived| {
+            it.entry.group() == chosen.entry.group() && it.entry.timestamp > chosen.entry.timestamp
+        };
+        if wanted.starts_with("latest")
+            && let Some(newer) = self.archives.iter().rfind(is_newer)
+        {
+            session.warn(&format!(
+                "`{file}` is used, because the newer `{}` is {}",
+                newer.entry.file,
+                newer.status().name()
+            ));
+        }
+        if wanted.starts_with("latest") && wanted != file {
+            self.check_newer_unreadable(session, &chosen.entry)?;
+        }
+        Ok(chosen)
+    }
+
+    /// Warns if a newer archive is damaged so that it cannot be opened. Refuses if it may be intact, and only this run cannot
+    /// read it.
+    fn check_newer_unreadable(&self, session: &Session, chosen: &Entry) -> Result<()> {
+        let (file, start) = (&chosen.file, stamp(chosen.timestamp));
+        let own = stamp_of(file, &chosen.collection).unwrap_or(&start);
+        let is_newer = |name: &str| stamp_of(name, &chosen.collection).is_some_and(|it| it > own);
+        for (name, error) in self.unreadable.iter().filter(|it| is_newer(&it.0)) {
+            if error.kind() != Kind::Difference {
+                let older = format!(
+                    "to use the older `{file}`, name its id {0}, or pass --use-archive {0} with --latest",
+                    chosen.id
+                );
+                let hints: Vec<&str> = error.hint().into_iter().chain([older.as_str()]).collect();
+                return Err(Error::new(error.kind(), error.message()).with_hint(hints.join("; ")));
+            }
+            session.warn(&format!(
+                "`{file}` is used, because the newer `{name}` is damaged"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// The error for an archive that was finished once, and no longer looks like one.
+fn unrecognisable(path: &Path) -> Error {
+    let message = format!(
+        "`{}` is damaged: its header or its manifest is missing",
+        path.display()
+    );
+    Error::new(Kind::Difference, message)
+}
+
+/// A document that was written again has another length. The length of a folder says nothing.
+fn is_as_known(entry: &Entry, length: u64) -> bool {
+    entry.format != "json" || entry.size == length
+}
+
+/// Applies `look` to all items by several threads; returns the results with the places of their items, in order.
+pub(in crate::commands) fn in_parallel<T: Copy + Sync, R: Send>(
+    storage: &dyn Storage,
+    items: &[T],
+    look: impl Fn(T) -> R + Sync,
+) -> Vec<(usize, R)> {
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let mut found = Vec::new();
+        loop {
+            let at = next.fetch_add(1, Ordering::Relaxed);
+            match items.get(at) {
+                Some(item) => found.push((at, look(*item))),
+                None => return found,
+            }
+        }
+    };
+    let mut found = std::thread::scope(|scope| {
+        let most = if storage.can_rename() {
+            IN_FOLDER
+        } else {
+            IN_STORE
+        };
+        let threads = most.min(items.len().saturating_sub(1));
+        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
+        let mut found = work();
+        for thread in threads {
+            // A panic is reported by the thread itself and continues here.
+            found.extend(
+                thread
+                    .join()
+                    .unwrap_or_else(|cause| std::panic::resume_unwind(cause)),
+            );
+        }
+        found
+    });
+    found.sort_by_key(|(at, _)| *at);
+    found
+}
+
+/// `backups ls`: the archives at a destination. Reads the catalogue file, opens the archives that it lacks, and corrects
+/// it.
+pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Listing> {
+    let storage = open(from, &session.context().policy)?;
+    let known = catalog::cached(&*storage)?;
+    let mut listing = Listing::with(&storage, &known, |_| true)?;
+    let mut entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
+    // An entry cannot express their features.
+    entries.retain(|entry| !listing.outlines.contains_key(&entry.file));
+    // Others may have added archives since then; these are found by the next list.
+    let updated = catalog::remember(&*storage, |present| present.clone_from(&entries));
+    if let Err(error) = updated {
+        session.warn(&format!("the catalogue is not updated: {error}"));
+    }
+    listing.warn(session);
+    listing.drills = DrillMark::among(&*storage, listing.names.keys().map(String::as_str))?;
+    listing.warn_if_empty(session, &*storage);
+    listing.narrow(scope)?;
+    Ok(listing)
+}
+
+/// The drills at a destination, oldest first.
+pub(crate) fn list_drills(session: &Session, from: &Path) -> Result<Vec<DrillMark>> {
+    DrillMark::all(&*open(from, &session.context().policy)?)
+}
+
+/// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
+pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
+    let storage = open(from, &session.context().policy)?;
+    let listing = Listing::read(&storage)?;
+    listing.warn(session);
+    if listing.archives.is_empty() {
+        return Err(none_at(&*storage));
+    }
+    let find = |wanted: &String| Ok(storage.path(&listing.find(session, wanted)?.entry.file));
+    wanted.iter().map(find).collect()
+}
+
+/// The path of the archive at a destination with exactly this id or file name, or that `latest` means; `None` if there
+/// is none, because a collection may be meant.
+pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option<PathBuf>> {
+    let storage = open(from, &session.context().policy)?;
+    let listing = Listing::read(&storage)?;
+    let is_latest = word == "latest" || word.starts_with("latest:");
+    let is_named = |it: &Archived| it.entry.id == word || it.entry.file == word;
+    if !is_latest && !listing.archives.iter().any(is_named) {
+        return Ok(None);
+    }
+    let found = listing.find(session, word)?;
+    Ok(Some(storage.path(&found.entry.file)))
+}
+
+/// An archive as a user names it, and its path.
+pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
+    let storage = open(from, &session.context().policy)?;
+    let listing = Listing::read(&storage)?;
+    listing.warn(session);
+    let found = listing.find(session, wanted)?;
+    Ok((found.clone(), storage.path(&found.entry.file)))
+}
+
+/// The error for a destination without archives.
+pub(super) fn none_at(storage: &dyn Storage) -> Error {
+    let path = storage.path("");
+    let message = format!("there are no archives in `{}`", path.display());
+    Error::new(Kind::NotFound, message).with_hint("check the destination that --from names")
+}

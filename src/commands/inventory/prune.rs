@@ -1,0 +1,464 @@
+//! `backups prune`: deletes the archives that the retention policy does not keep.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal};
+use crate::commands::inventory::archived::{Archived, Status};
+use crate::commands::inventory::listing::{Listing, in_parallel};
+use crate::commands::inventory::runs::prune_runs;
+use crate::commands::inventory::{Scope, open, protected};
+use crate::commands::session::Session;
+use crate::error::{IoContext as _, Result};
+use crate::storage::{Storage, is_locked, old_revisions};
+
+/// What `backups prune` was asked for.
+#[derive(Clone, Debug)]
+pub struct PruneRequest {
+    /// The destination.
+    pub from: PathBuf,
+    /// The archives that are judged; all others are kept.
+    pub scope: Scope,
+    /// Only the groups of the archives with these names, which are kept; empty means all.
+    pub groups_of: Vec<String>,
+    /// What is kept of each group.
+    pub policy: Policy,
+}
+
+/// What happens to an archive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// The policy keeps it.
+    Kept(Vec<Reason>),
+    /// The policy does not keep it, but a run reads it or still needs it.
+    Needed(String),
+    /// It is not judged: somebody has renamed or copied it, and that is a reason to keep it.
+    Renamed,
+    /// It is deleted.
+    Deleted,
+}
+
+/// An archive with its fate.
+#[derive(Clone, Debug)]
+pub struct Verdict {
+    /// The archive.
+    pub archived: Archived,
+    /// What happens to it.
+    pub fate: Fate,
+}
+
+/// What a prune would do.
+#[derive(Debug)]
+pub struct PrunePlan {
+    /// The archives, by collection and time.
+    pub verdicts: Vec<Verdict>,
+    /// The names of the archives whose remaining files earlier prunes have left.
+    pub leftovers: Vec<String>,
+}
+
+impl PrunePlan {
+    /// The archives that are deleted.
+    pub fn deleted(&self) -> impl Iterator<Item = &Archived> {
+        let deleted = self.verdicts.iter().filter(|it| it.fate == Fate::Deleted);
+        deleted.map(|it| &it.archived)
+    }
+}
+
+/// What a prune has done.
+#[derive(Debug, Default)]
+pub struct PrunedArchives {
+    /// The deleted archives.
+    pub deleted: Vec<Archived>,
+    /// Those of them whose files a later prune deletes.
+    pub later: usize,
+    /// The number of archives that another run has deleted at the same time.
+    pub by_others: usize,
+}
+
+/// Decides what a prune at the time `now` would delete. Deletes nothing.
+pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> Result<PrunePlan> {
+    plan(session, request, Some(&request.policy), now)
+}
+
+/// Like [`plan_prune`], for collections that no longer exist: only what is renamed or in use is kept.
+pub(crate) fn plan_retirement(
+    session: &Session,
+    request: &PruneRequest,
+    now: Timestamp,
+) -> Result<PrunePlan> {
+    plan(session, request, None, now)
+}
+
+fn plan(
+    session: &Session,
+    request: &PruneRequest,
+    policy: Option<&Policy>,
+    now: Timestamp,
+) -> Result<PrunePlan> {
+    let storage = open(&request.from, &session.context().policy)?;
+    let mut listing = Listing::read(&storage)?;
+    listing.warn(session);
+    listing.warn_if_empty(session, &*storage);
+    listing.narrow(&request.scope)?;
+    if !request.groups_of.is_empty() {
+        let is_named = |it: &&Archived| request.groups_of.contains(&it.entry.file);
+        let named = listing.archives.iter().filter(is_named);
+        let groups: BTreeSet<Group> = named.map(|it| it.entry.group()).collect();
+        listing
+            .archives
+            .retain(|it| groups.contains(&it.entry.group()));
+    }
+    let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
+    for tag in &request.policy.tags {
+        if !listing
+            .archives
+            .iter()
+            .any(|it| it.entry.tags.contains(tag))
+        {
+            session.warn(&format!("--keep-tag `{tag}` matches no archive"));
+        }
+    }
+    let verdicts = judge(session, &*storage, request, policy, listing, now)?;
+    if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
+        storage.check_permitted()?;
+    }
+    Ok(PrunePlan {
+        verdicts,
+        leftovers,
+    })
+}
+
+fn judge(
+    session: &Session,
+    storage: &dyn Storage,
+    request: &PruneRequest,
+    policy: Option<&Policy>,
+    Listing {
+        archives,
+        names,
+        outlines,
+        unreadable,
+        ..
+    }: Listing,
+    now: Timestamp,
+) -> Result<Vec<Verdict>> {
+    let is_repeat =
+        |it: &Archived| names.contains_key(&format!(".{}.{}", it.entry.file, catalog::REPEATED));
+    let mut groups: BTreeMap<Group, Vec<usize>> = BTreeMap::new();
+    let mut fates = vec![Fate::Renamed; archives.len()];
+    for (at, archived) in archives.iter().enumerate() {
+        if archived.entry.has_given_name() {
+            groups.entry(archived.entry.group()).or_default().push(at);
+            fates[at] = Fate::Deleted;
+        }
+    }
+    for places in groups.values() {
+        let Some(policy) = policy else { break };
+        let group = places.iter().map(|at| candidate(&archives[*at]));
+        let complete = places
+            .iter()
+            .map(|at| &archives[*at])
+            .filter(|it| it.status().is_good());
+        let policy = Policy {
+            last: archives_of_last_runs(policy.last, complete.rev().map(is_repeat)),
+            ..policy.clone()
+        };
+        let reasons = policy.reasons(&group.collect::<Vec<_>>());
+        for (at, why) in places.iter().zip(reasons) {
+            if !why.is_empty() {
+                fates[*at] = Fate::Kept(why);
+            }
+        }
+        if let Some(at) =
+            last_with_objects(&archives, places).filter(|at| fates[*at] == Fate::Deleted)
+        {
+            fates[at] = Fate::Needed("newer archives are empty".to_owned());
+        }
+        for (at, why) in protected::for_their_keys(&archives, places, &outlines) {
+            if fates[at] == Fate::Deleted {
+                fates[at] = Fate::Needed(why);
+            }
+        }
+    }
+    let jobs = Jobs::unfinished(session)?;
+    let used = catalog::used(storage)?;
+    for (archived, fate) in archives.iter().zip(&mut fates) {
+        if *fate != Fate::Deleted {
+            continue;
+        }
+        let file = &archived.entry.file;
+        let needed = match jobs.needs(file) {
+            Some(job) => Some(job),
+            None if request.groups_of.contains(file) => Some("this run has made it".to_owned()),
+            None if used.contains(file) => catalog::reader_of(storage, file, now)?,
+            None => None,
+        };
+        if let Some(needed) = needed {
+            *fate = Fate::Needed(needed);
+        }
+    }
+    keep_locked(storage, &archives, &mut fates, now)?;
+    let deleted = archives
+        .iter()
+        .zip(&fates)
+        .filter(|it| *it.1 == Fate::Deleted);
+    let bases = protected::bases(
+        &outlines,
+        &unreadable,
+        &deleted.map(|it| it.0.entry.file.as_str()).collect(),
+    );
+    for (archived, fate) in archives.iter().zip(&mut fates) {
+        if let Some(dependant) = bases.get(archived.entry.file.as_str())
+            && *fate == Fate::Deleted
+        {
+            *fate = Fate::Needed(format!("the base of `{dependant}`"));
+        }
+    }
+    let verdicts = archives.into_iter().zip(fates);
+    Ok(verdicts
+        .map(|(archived, fate)| Verdict { archived, fate })
+        .collect())
+}
+
+/// A versioned bucket would accept the deletion of a locked archive, hide it, and free nothing.
+fn keep_locked(
+    storage: &dyn Storage,
+    archives: &[Archived],
+    fates: &mut [Fate],
+    now: Timestamp,
+) -> Result<()> {
+    let deleted = (0..fates.len()).filter(|at| fates[*at] == Fate::Deleted);
+    let deleted: Vec<usize> = deleted.collect();
+    let look = |at: usize| catalog::locked_until(storage, &archives[at].entry.file);
+    for (place, until) in in_parallel(storage, &deleted, look) {
+        let why = match until?.filter(|until| *until > now) {
+            None => continue,
+            Some(until) if until == Timestamp::MAX => "locked by a legal hold".to_owned(),
+            Some(until) => format!("locked by the store until {until:.0}"),
+        };
+        fates[deleted[place]] = Fate::Needed(why);
+    }
+    Ok(())
+}
+
+/// The number of archives that the last `runs` runs have made. `are_repeats` has the newest archive first.
+fn archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool>) -> u32 {
+    let mut count = runs;
+    for (is_repeat, place) in are_repeats.zip(0..) {
+        if is_repeat && place < count {
+            count = count.saturating_add(1);
+        }
+    }
+    count
+}
+
+/// The place of the last complete archive of a group that has objects. Its collection may have been emptied by mistake.
+fn last_with_objects(archives: &[Archived], places: &[usize]) -> Option<usize> {
+    let has_objects =
+        |at: &usize| archives[*at].status().is_good() && archives[*at].entry.object_count > 0;
+    places
+        .iter()
+        .copied()
+        .filter(has_objects)
+        .max_by_key(|at| archives[*at].entry.timestamp)
+}
+
+fn candidate(archived: &Archived) -> Candidate {
+    let status = archived.status();
+    Candidate {
+        started: archived.entry.timestamp,
+        tags: archived.entry.tags.clone(),
+        is_complete: status.is_good(),
+        is_verified: status == Status::Verified,
+    }
+}
+
+/// The unfinished jobs of this state directory, each with the text of its state.
+struct Jobs(Vec<(String, String)>);
+
+impl Jobs {
+    fn unfinished(session: &Session) -> Result<Self> {
+        let mut jobs = Vec::new();
+        for listed in session.state.jobs()? {
+            // A state that cannot be parsed may still name the archive.
+            if listed.state.is_ok_and(|state| state.is_done) {
+                continue;
+            }
+            let path = session.state.folder(&listed.id).join("state.json");
+            match std::fs::read(&path) {
+                Err(cause) if cause.kind() == ErrorKind::NotFound => {}
+                text => {
+                    let text = text.doing(|| format!("cannot read `{}`", path.display()))?;
+                    jobs.push((listed.id.to_string(), String::from_utf8_lossy(&text).into()));
+                }
+            }
+        }
+        Ok(Jobs(jobs))
+    }
+
+    /// The job that needs the archive. A job may name its archives in many places, and the names are unique.
+    fn needs(&self, file: &str) -> Option<String> {
+        let file = serde_json::Value::from(file).to_string();
+        let file = file.trim_matches('"');
+        let job = self.0.iter().find(|(_, state)| state.contains(file));
+        job.map(|(id, _)| format!("unfinished job {id}"))
+    }
+}
+
+/// Deletes what `plan` says, and what earlier prunes have left. The user may have thought about the plan for hours: what
+/// is needed by now is kept, and so is a group of which another prune has deleted archives that this one keeps.
+pub fn prune(
+    session: &Session,
+    request: &PruneRequest,
+    plan: &PrunePlan,
+    now: Timestamp,
+) -> Result<PrunedArchives> {
+    let storage = open(&request.from, &session.context().policy)?;
+    let (jobs, changed) = (Jobs::unfinished(session)?, changed_groups(&*storage, plan)?);
+    for group in &changed {
+        session.warn(&format!(
+            "no archive of `{}` is deleted, because another run is deleting its archives; run `elysiactl backups prune` again",
+            group.collection
+        ));
+    }
+    let mut pruned = PrunedArchives::default();
+    let is_unchanged = |it: &&Archived| !changed.contains(&it.entry.group());
+    let is_differential = |it: &&Archived| catalog::is_differential(&it.entry.file);
+    let (differentials, others): (Vec<&Archived>, Vec<&Archived>) = plan
+        .deleted()
+        .filter(is_unchanged)
+        .partition(is_differential);
+    let mut remove_all = |deleted: &[&Archived], bases: BTreeMap<&str, &str>| {
+        let remove = |archived: &Archived| {
+            session.stop.check()?;
+            let file = archived.entry.file.as_str();
+            let dependant = bases.get(file).map(|it| format!("the base of `{it}`"));
+            match jobs.needs(file).or(dependant) {
+                Some(reader) => Ok(Removal::Read(reader)),
+                None => catalog::remove(&*storage, file, now),
+            }
+        };
+        let mut outcome = Ok(());
+        for (place, removal) in in_parallel(&*storage, deleted, remove) {
+            match removal {
+                Ok(removal) => pruned.add(session, deleted[place], removal),
+                Err(error) if is_locked(&error) => session.warn(&format!(
+                    "`{}` is kept, because it is still locked: {error}",
+                    deleted[place].entry.file
+                )),
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
+        }
+        outcome
+    };
+    let mut outcome = remove_all(&differentials, BTreeMap::new());
+    if !others.is_empty() {
+        // A differential may have stayed, or may have been made since the plan.
+        let left = Listing::with(&storage, &[], catalog::is_differential);
+        let removed = left.and_then(|it| {
+            remove_all(
+                &others,
+                protected::bases(&it.outlines, &it.unreadable, &BTreeSet::new()),
+            )
+        });
+        outcome = outcome.and(removed);
+    }
+    for name in &plan.leftovers {
+        outcome = outcome.and_then(|()| {
+            session.stop.check()?;
+            match catalog::remove_rest(&*storage, name, now) {
+                Err(error) if is_locked(&error) => {
+                    session.warn(&format!("files of `{name}` are still locked: {error}"));
+                    Ok(())
+                }
+                removed => removed.map(drop),
+            }
+        });
+    }
+    forget(session, &storage, &pruned.deleted);
+    if outcome.is_ok()
+        && let Err(error) = prune_runs(session, &*storage)
+    {
+        session.warn(&format!("the records of old runs are kept: {error}"));
+    }
+    if outcome.is_ok()
+        && let Err(error) = remove_old_revisions(session, request, &*storage)
+    {
+        session.warn(&format!("old hidden files are kept: {error}"));
+    }
+    match (outcome, pruned.deleted.len()) {
+        (Ok(()), _) => Ok(pruned),
+        (Err(error), 0) => Err(error.with_kept("no archive was deleted")),
+        (Err(error), count) => Err(error.with_kept(format!(
+            "all archives except {count} that were deleted before the error"
+        ))),
+    }
+}
+
+/// Deletes the leases, marks and other hidden files that runs at an append-only destination had to leave.
+fn remove_old_revisions(
+    session: &Session,
+    request: &PruneRequest,
+    storage: &dyn Storage,
+) -> Result<()> {
+    let old = old_revisions(&request.from, &session.context().policy)?;
+    let names = old.names()?;
+    let names: Vec<&String> = names.iter().collect();
+    let remove = |name: &String| session.stop.check().and_then(|()| old.remove(name));
+    let mut removed = in_parallel(storage, &names, remove).into_iter();
+    removed.try_for_each(|(_, outcome)| outcome)
+}
+
+/// The groups of which archives are gone that the plan keeps.
+fn changed_groups(storage: &dyn Storage, plan: &PrunePlan) -> Result<BTreeSet<Group>> {
+    let names: BTreeSet<String> = storage
+        .list("")?
+        .into_iter()
+        .map(|(name, _)| name)
+        .collect();
+    let deleted = catalog::leftovers(names.iter().map(String::as_str));
+    let mut changed = BTreeSet::new();
+    for kept in plan.verdicts.iter().filter(|it| it.fate != Fate::Deleted) {
+        let file = &kept.archived.entry.file;
+        // A prune that was refused, and a bucket that was undeleted, leave marks beside whole archives.
+        if !names.contains(file) || deleted.contains(file) && !catalog::is_there(storage, file)? {
+            changed.insert(kept.archived.entry.group());
+        }
+    }
+    Ok(changed)
+}
+
+impl PrunedArchives {
+    fn add(&mut self, session: &Session, archived: &Archived, removal: Removal) {
+        match removal {
+            Removal::Read(by) => session.warn(&format!(
+                "`{}` is not deleted, because it is needed now: {by}",
+                archived.entry.file
+            )),
+            Removal::Gone => self.by_others += 1,
+            Removal::Begun => {
+                self.later += 1;
+                self.deleted.push(archived.clone());
+            }
+            Removal::Done => self.deleted.push(archived.clone()),
+        }
+    }
+}
+
+/// Removes deleted archives from the catalogue file.
+fn forget(session: &Session, storage: &Arc<dyn Storage>, deleted: &[Archived]) {
+    if deleted.is_empty() {
+        return;
+    }
+    let gone: BTreeSet<&str> = deleted.iter().map(|it| it.entry.file.as_str()).collect();
+    let updated = catalog::remember(&**storage, |entries| {
+        entries.retain(|entry| !gone.contains(entry.file.as_str()));
+    });
+    if let Err(error) = updated {
+        session.warn(&format!("the catalogue is not updated: {error}"));
+    }
+}

@@ -1,0 +1,66 @@
+//! `backups rekey`: lets further keys open encrypted archives.
+//!
+//! It adds one key file to each archive, outside of the checksums. Nothing else is read or changed, so the keys that opened
+//! an archive before still do.
+
+use std::path::{Path, PathBuf};
+
+use crate::archive::Archive;
+use crate::archive::encryption::Recipients;
+use crate::commands::inventory::listing::{Listing, none_at};
+use crate::commands::inventory::{Scope, open};
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+
+/// An encrypted archive, and whether it has got a key file. It gets none if it has one for the recipients.
+pub(crate) type Rekeyed = (PathBuf, Result<bool>);
+
+/// Adds a key file for `recipients` to the encrypted archives in the scope. A dry run only opens their keys.
+pub(crate) fn rekey(
+    session: &Session,
+    (from, scope): (&Path, &Scope),
+    recipients: &Recipients,
+) -> Result<Vec<Rekeyed>> {
+    let storage = open(from, &session.context().policy)?;
+    let mut listing = Listing::read(&storage)?;
+    listing.warn(session);
+    if listing.archives.is_empty() {
+        return Err(none_at(&*storage));
+    }
+    listing.narrow(scope)?;
+    let add = |file: &str| {
+        session.stop.check()?;
+        let archive = Archive::find_ours(&storage, file)?;
+        let envelope = archive.as_ref().and_then(Archive::envelope);
+        let Some(key) = envelope.map(|it| it.key()).transpose()?.flatten() else {
+            return Err(Error::new(
+                Kind::NotFound,
+                "the archive was deleted meanwhile",
+            ));
+        };
+        if !session.is_dry_run {
+            let name = format!("{file}/{}", recipients.key_file());
+            storage.put(&name, &key.wrapped_for(recipients)?)?;
+        }
+        Ok(true)
+    };
+    let mut rekeyed = Vec::new();
+    for archived in &listing.archives {
+        let (file, outline) = (&archived.entry.file, listing.outline(archived));
+        if let Some(encryption) = outline.features.encryption {
+            let has_key = encryption.recipients == *recipients
+                || outline.key_files.contains(&recipients.key_file());
+            rekeyed.push((
+                storage.path(file),
+                if has_key { Ok(false) } else { add(file) },
+            ));
+        }
+    }
+    if rekeyed.is_empty() {
+        let message = format!("no archive in `{}` is encrypted", from.display());
+        return Err(Error::new(Kind::NotFound, message).with_hint(
+            "make a new backup with --encrypt-to; an archive cannot be encrypted afterwards",
+        ));
+    }
+    Ok(rekeyed)
+}

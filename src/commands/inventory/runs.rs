@@ -1,0 +1,243 @@
+//! The runs at a destination: what is left of each, which of them still count, and which are forgotten.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use jiff::SignedDuration;
+
+use crate::catalog::{self, Entry, RunFiles, RunMember, RunRecord};
+use crate::commands::inventory::archived::{Archived, Status};
+use crate::commands::inventory::listing::{Listing, in_parallel, list_archives};
+use crate::commands::inventory::{Scope, open};
+use crate::commands::session::Session;
+use crate::error::{Kind, Result};
+use crate::model::is_meant;
+use crate::storage::Storage;
+
+/// How long a run without archives is listed after later runs have taken its place.
+const FAILURES_KEPT: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// The runs at a destination, oldest first.
+pub(in crate::commands) struct Runs(pub Vec<RunRecord>);
+
+impl Runs {
+    /// Reads the runs of one cluster, or of all. A record that cannot be read causes a warning: archives do not need it.
+    pub fn read(session: &Session, storage: &dyn Storage, cluster: Option<&str>) -> Result<Self> {
+        let files = RunFiles::all(storage)?;
+        let files: Vec<&RunFiles> = files.iter().collect();
+        let ignore = |key: &str| {
+            session.warn(&format!(
+                "`{}` is ignored: it is damaged, or of a later version",
+                storage.path(key).display()
+            ));
+        };
+        let mut all = Vec::new();
+        for (_, read) in in_parallel(storage, &files, |files| files.read(storage, ignore)) {
+            match read {
+                Ok(record) => all.extend(record),
+                Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
+                    return Err(error);
+                }
+                Err(error) => session.warn(&format!("a run is ignored: {error}")),
+            }
+        }
+        all.retain(|run| cluster.is_none_or(|cluster| run.cluster == cluster));
+        all.sort_by_key(|run| run.started);
+        Ok(Runs(all))
+    }
+
+    /// The runs of whole collections, newest first.
+    pub fn whole(&self) -> impl Iterator<Item = &RunRecord> {
+        self.0.iter().rev().filter(|run| !run.is_partial)
+    }
+
+    /// True if the archive was made before the run, and not for it.
+    pub fn is_before(&self, entry: &Entry, run: &RunRecord) -> bool {
+        // An archive has its start in whole seconds.
+        let is_earlier = entry.timestamp.as_second() < run.started.as_second();
+        let mut earlier = self.0.iter().take_while(|it| it.started < run.started);
+        !run.has(entry) && (is_earlier || earlier.any(|it| it.has(entry)))
+    }
+
+    /// The last ended run that would have saved this collection, if the collection was not on the server then.
+    pub fn vanished_before(&self, entry: &Entry) -> Option<&RunRecord> {
+        let name = &entry.collection;
+        let last = self.whole().find(|run| {
+            let is_about_it = run.member(name).is_some() || run.selector.selects(name);
+            run.end.is_some() && run.cluster == entry.cluster && is_about_it
+        })?;
+        (last.member(name).is_none() && self.is_before(entry, last)).then_some(last)
+    }
+}
+
+/// The runs whose place no later one has taken, in the order of `newest_first`. An ended run takes the place of earlier
+/// ones of its cluster with the same selection, and of those that have no other `is_wanted` collection.
+pub(super) fn current<'a>(
+    newest_first: impl Iterator<Item = &'a RunRecord>,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Vec<&'a RunRecord> {
+    let (mut found, mut ended) = (Vec::<&RunRecord>::new(), BTreeSet::new());
+    for run in newest_first {
+        let covers = |later: &&RunRecord| {
+            let existing = run.collections.iter().filter(|it| it.existed());
+            let mut wanted = existing.filter(|it| is_wanted(&it.name));
+            later.end.is_some()
+                && later.cluster == run.cluster
+                && wanted.all(|it| later.member(&it.name).is_some())
+        };
+        let group = (&run.cluster, &run.selector);
+        if !ended.contains(&group) && !found.iter().any(covers) {
+            found.push(run);
+        }
+        ended.extend(run.end.map(|_| group));
+    }
+    found
+}
+
+/// What has become of one collection of a run.
+#[derive(Clone, Debug)]
+pub(crate) enum Remains {
+    /// Its archive is there.
+    Archive(Box<Archived>),
+    /// Its archive is there and cannot be opened.
+    Unreadable,
+    /// Its archive was deleted or replaced.
+    Deleted,
+    /// The run has made no archive, or has not recorded it.
+    NotSaved,
+}
+
+impl Remains {
+    /// Its name for people and programs.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Remains::Archive(archived) => archived.status().name(),
+            Remains::Unreadable => "unreadable",
+            Remains::Deleted => "deleted",
+            Remains::NotSaved => "not saved",
+        }
+    }
+
+    pub fn is_good(&self) -> bool {
+        matches!(self, Remains::Archive(archived) if archived.status().is_good())
+    }
+
+    pub fn is_damaged(&self) -> bool {
+        match self {
+            Remains::Archive(archived) => archived.status() == Status::Bad,
+            other => matches!(other, Remains::Unreadable),
+        }
+    }
+}
+
+/// Finds the archives of runs in a listing, also after they were renamed.
+pub(super) struct BySeal<'a> {
+    archives: BTreeMap<&'a str, Vec<&'a Archived>>,
+    listing: &'a Listing,
+}
+
+impl<'a> BySeal<'a> {
+    pub fn of(listing: &'a Listing) -> Self {
+        let mut archives: BTreeMap<&str, Vec<&Archived>> = BTreeMap::new();
+        for archived in &listing.archives {
+            archives
+                .entry(&archived.entry.seal)
+                .or_default()
+                .push(archived);
+        }
+        BySeal { archives, listing }
+    }
+
+    pub fn remains(&self, member: &RunMember) -> Remains {
+        let Some(saved) = &member.archive else {
+            return Remains::NotSaved;
+        };
+        let copies = self.archives.get(saved.seal.as_str()).into_iter().flatten();
+        let is_unreadable = || self.listing.unreadable.iter().any(|it| it.0 == saved.file);
+        match copies.max_by_key(|it| (it.status().is_good(), it.entry.file == saved.file)) {
+            Some(archived) => Remains::Archive(Box::new(Archived::clone(archived))),
+            None if is_unreadable() => Remains::Unreadable,
+            None => Remains::Deleted,
+        }
+    }
+}
+
+/// A run with what is left of each of its collections.
+pub(crate) struct ListedRun {
+    pub record: RunRecord,
+    /// In the order of the record.
+    pub remains: Vec<Remains>,
+}
+
+impl ListedRun {
+    /// Its state, in one word.
+    pub fn status(&self) -> &'static str {
+        let mut members = self.record.collections.iter();
+        let remains = || self.remains.iter();
+        if self.record.end.is_none() {
+            "unfinished"
+        } else if members.any(|it| it.exit_code != Some(0) || it.archive.is_none()) {
+            "incomplete"
+        } else if remains().any(Remains::is_damaged) {
+            "damaged"
+        } else if remains().all(Remains::is_good) {
+            "complete"
+        } else {
+            "thinned"
+        }
+    }
+}
+
+/// `backups ls --runs`: the runs that have meant one of the collections, oldest first.
+pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result<Vec<ListedRun>> {
+    let storage = open(from, &session.context().policy)?;
+    let Runs(mut all) = Runs::read(session, &*storage, scope.cluster.as_deref())?;
+    let is_named = |it: &RunMember| {
+        scope
+            .collections
+            .iter()
+            .any(|name| is_meant(name, &it.name))
+    };
+    all.retain(|run| scope.collections.is_empty() || run.collections.iter().any(is_named));
+    let listing = list_archives(session, from, &Scope::default())?;
+    let archives = BySeal::of(&listing);
+    let listed = |record: RunRecord| ListedRun {
+        remains: record
+            .collections
+            .iter()
+            .map(|it| archives.remains(it))
+            .collect(),
+        record,
+    };
+    Ok(all.into_iter().map(listed).collect())
+}
+
+/// Deletes the records of runs of which no archive is left. That of a run which has saved nothing stays while it is the
+/// last word about its collections, and for some days.
+pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()> {
+    // In this order: an archive is there before a record names it.
+    let runs = Runs::read(session, storage, None)?;
+    let Some(newest) = runs.0.last() else {
+        return Ok(());
+    };
+    let names = storage.list("")?;
+    let mut names: BTreeSet<&str> = names.iter().map(|(name, _)| name.as_str()).collect();
+    for deleted in catalog::leftovers(names.iter().copied()) {
+        names.remove(deleted.as_str());
+    }
+    let current = current(runs.whole(), |_| true);
+    let is_needed = |run: &RunRecord| {
+        let archives = || run.collections.iter().filter_map(|it| it.archive.as_ref());
+        if run.end.is_some() && archives().next().is_some() {
+            return archives().any(|it| names.contains(it.file.as_str()));
+        }
+        current.iter().any(|it| it.id == run.id)
+            || newest.started.duration_since(run.started) < FAILURES_KEPT
+    };
+    let forgotten = runs.0.iter().filter(|run| !is_needed(run));
+    let ids: Vec<&str> = forgotten.map(|run| run.id.as_str()).collect();
+    if ids.is_empty() {
+        return Ok(());
+    }
+    RunFiles::remove(storage, &ids)
+}

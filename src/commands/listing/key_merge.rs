@@ -1,0 +1,121 @@
+//! Merges two streams that are sorted by key, in constant memory.
+//!
+//! Every comparison of two ends uses it. A stream is asked for an item only after its previous item was handed out. If a
+//! stream repeats a key, only the first of these items has a partner.
+
+use std::cmp::Ordering;
+
+use crate::model::Key;
+
+/// Items in the order of their keys.
+pub(crate) trait KeyStream: Send {
+    /// What is known about an object besides its key.
+    type Value: Send;
+    type Error;
+
+    /// The next item; `None` at the end.
+    fn next(&mut self) -> impl Future<Output = Next<Self::Value, Self::Error>> + Send;
+}
+
+/// The result of [`KeyStream::next`].
+pub(crate) type Next<V, E> = Result<Option<(Key, V)>, E>;
+
+/// Which streams have a key.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Pair<A, B> {
+    First(A),
+    Second(B),
+    Both(A, B),
+}
+
+/// The keys of two streams, in order.
+pub(crate) struct KeyMerge<A: KeyStream, B: KeyStream> {
+    first: Peeked<A>,
+    second: Peeked<B>,
+}
+
+/// A stream with the item that was read and not handed out yet.
+struct Peeked<S: KeyStream> {
+    stream: S,
+    item: Option<(Key, S::Value)>,
+    is_over: bool,
+}
+
+impl<S: KeyStream> Peeked<S> {
+    fn new(stream: S) -> Self {
+        Peeked {
+            stream,
+            item: None,
+            is_over: false,
+        }
+    }
+
+    async fn fill(&mut self) -> Result<(), S::Error> {
+        if self.item.is_none() && !self.is_over {
+            self.item = self.stream.next().await?;
+            self.is_over = self.item.is_none();
+        }
+        Ok(())
+    }
+}
+
+impl<A: KeyStream, B: KeyStream<Error = A::Error>> KeyMerge<A, B> {
+    pub fn new(first: A, second: B) -> Self {
+        KeyMerge {
+            first: Peeked::new(first),
+            second: Peeked::new(second),
+        }
+    }
+
+    /// The next key of either stream; `None` after the end of both.
+    pub async fn next(&mut self) -> Next<Pair<A::Value, B::Value>, A::Error> {
+        self.first.fill().await?;
+        self.second.fill().await?;
+        let order = match (&self.first.item, &self.second.item) {
+            (Some((first, _)), Some((second, _))) => first.cmp(second),
+            _ => Ordering::Equal,
+        };
+        let first = self.first.item.take_if(|_| order.is_le());
+        let second = self.second.item.take_if(|_| order.is_ge());
+        Ok(match (first, second) {
+            (Some((key, first)), Some((_, second))) => Some((key, Pair::Both(first, second))),
+            (Some((key, first)), None) => Some((key, Pair::First(first))),
+            (None, Some((key, second))) => Some((key, Pair::Second(second))),
+            (None, None) => None,
+        })
+    }
+
+    pub fn streams(&self) -> (&A, &B) {
+        (&self.first.stream, &self.second.stream)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::ObjectId;
+
+    impl KeyStream for std::vec::IntoIter<u128> {
+        type Value = u128;
+        type Error = ();
+
+        async fn next(&mut self) -> Next<u128, ()> {
+            Ok(Iterator::next(self).map(|id| (Key::of(ObjectId::from_u128(id)), id)))
+        }
+    }
+
+    #[tokio::test]
+    async fn every_item_comes_once_and_in_order() {
+        let mut merge = KeyMerge::new(vec![1, 3, 3].into_iter(), vec![2, 3, 4, 5].into_iter());
+        let mut pairs = Vec::new();
+        while let Some((_, pair)) = merge.next().await.unwrap() {
+            pairs.push(pair);
+        }
+        let (first, second) = (Pair::First, Pair::Second);
+        let both = Pair::Both(3, 3);
+        assert_eq!(
+            pairs,
+            [first(1), second(2), both, first(3), second(4), second(5)]
+        );
+    }
+}

@@ -1,0 +1,6 @@
+//! Sorted listings of keys and versions, and how two of them are merged.
+
+pub(super) mod key_merge;
+pub(super) mod pages;
+pub(super) mod reconcile;
+pub(super) mod versions;

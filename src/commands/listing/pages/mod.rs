@@ -1,0 +1,143 @@
+//! Reads the pages of a source in order, outside of a job: without a journal, but with the same retries.
+//!
+//! The size of a page in bytes is limited, estimated from the objects read so far. If the server fails on a page, the
+//! page is halved until only the object that causes the failure is left. That object is skipped and listed in its page.
+
+mod parallel;
+
+use std::ops::Deref;
+use std::time::Instant;
+
+use crate::error::{Reaction, Result};
+use crate::job::{Bounds, Lane, LaneId};
+use crate::pipe::{Budget, Page, Portion, Source, TimeOuts};
+use crate::retry::Policy;
+
+pub(crate) use parallel::ParallelPages;
+
+/// The number of objects in the first page, when their size is unknown.
+const FIRST_PAGE: u32 = 100;
+
+/// All pages of a source, lane by lane.
+pub(crate) struct Pages<R> {
+    policy: Policy,
+    doing: &'static str,
+    source: R,
+    bounds: std::vec::IntoIter<Bounds>,
+    lane: Option<Lane>,
+    /// Identifies this reader to the source.
+    number: LaneId,
+    /// The maximum size of a page.
+    most: Budget,
+    objects: u32,
+    /// True if the page size no longer changes, so that the next page can be read ahead.
+    is_settled: bool,
+    /// The page size learned from time-outs.
+    portion: Portion,
+}
+
+impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
+    /// The pages of these lanes, in this order. `doing` describes the read in messages.
+    pub fn of(
+        policy: &Policy,
+        doing: &'static str,
+        source: R,
+        bounds: Vec<Bounds>,
+        most: Budget,
+    ) -> Self {
+        Pages {
+            policy: policy.clone(),
+            doing,
+            source,
+            bounds: bounds.into_iter(),
+            lane: None,
+            number: 0,
+            most,
+            objects: FIRST_PAGE.min(most.objects),
+            is_settled: false,
+            portion: Portion::default(),
+        }
+    }
+
+    /// For one of `count` readers of the same source: together their first pages are as large as that of a single
+    /// reader.
+    pub fn one_of(mut self, count: usize, number: LaneId) -> Self {
+        let share = u32::try_from(count).unwrap_or(u32::MAX).max(1);
+        self.objects = (self.objects / share).max(1);
+        self.number = number;
+        self
+    }
+
+    /// The next page, or `None` at the end; a page may be empty.
+    pub async fn next(&mut self) -> Result<Option<Page>> {
+        let next = || {
+            self.bounds.next().map(|bounds| Lane {
+                id: self.number,
+                ..Lane::alone(bounds)
+            })
+        };
+        let Some(mut lane) = self.lane.take().or_else(next) else {
+            return Ok(None);
+        };
+        let page = self.read(&lane).await?;
+        self.policy.progress.touch();
+        self.adapt(&page);
+        if !page.is_last {
+            lane.cursor = page.end.clone();
+            self.lane = Some(lane);
+        }
+        Ok(Some(page))
+    }
+
+    async fn read(&mut self, lane: &Lane) -> Result<Page> {
+        let mut tries = self.policy.tries(self.doing);
+        let mut time_outs = TimeOuts::default();
+        let mut budget = Budget {
+            objects: self.objects,
+            ..self.most
+        };
+        loop {
+            let most = u32::try_from(self.portion.most()).unwrap_or(u32::MAX);
+            budget.objects = budget.objects.min(most);
+            budget.is_bounded = self.portion.is_below(self.most.objects as usize);
+            budget.prefetch_next = self.is_settled && !budget.is_bounded;
+            let began = Instant::now();
+            let error = match self.source.fetch(lane, &lane.cursor, budget).await {
+                Ok(page) => {
+                    self.portion.went_well(page.objects_read(), began.elapsed());
+                    return Ok(page);
+                }
+                Err(error) => error,
+            };
+            if error.is_time_out() && time_outs.count() {
+                self.portion.halve(budget.objects as usize, began.elapsed());
+            }
+            if matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge) {
+                if budget.objects > 1 {
+                    budget.objects /= 2;
+                    continue;
+                }
+                let passed = self
+                    .source
+                    .skip_unreadable(lane, &lane.cursor, error.message());
+                if let Ok(Some(page)) = passed.await {
+                    return Ok(page);
+                }
+            }
+            tries.pause(error).await?;
+        }
+    }
+
+    /// Sets the page size to what fits into the limit in bytes, but at most four times the previous size.
+    fn adapt(&mut self, page: &Page) {
+        let objects = page.objects_read();
+        if objects == 0 {
+            return;
+        }
+        let each = (page.bytes / objects).max(1);
+        let fitting = u32::try_from(self.most.bytes / each).unwrap_or(u32::MAX);
+        let wanted = fitting.clamp(1, self.most.objects.max(1));
+        self.objects = wanted.min(self.objects.saturating_mul(4));
+        self.is_settled = self.objects == wanted;
+    }
+}

@@ -1,0 +1,102 @@
+//! Reads several lanes of a source in parallel and returns their pages in the order of the lanes.
+//!
+//! With short lanes, such as a few small tenants each, most of the time is spent waiting for the server. The lanes are
+//! distributed in turn to a few readers. An error is returned after all pages that come before it. Each reader holds
+//! one page, so memory does not depend on the number or length of the lanes.
+
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::commands::listing::pages::Pages;
+use crate::error::{Error, Kind, Result};
+use crate::job::Bounds;
+use crate::pipe::{Budget, Page, Source};
+use crate::retry::Policy;
+
+/// The same as the lanes of a job; more readers only add latency.
+const READERS: usize = 4;
+
+/// All pages of several lanes, in order.
+pub(crate) struct ParallelPages {
+    readers: Vec<Reader>,
+    /// The reader whose turn it is.
+    at: usize,
+    /// The number of lanes that are not yet finished.
+    left: usize,
+}
+
+/// Reads every n-th lane in a task.
+struct Reader {
+    pages: mpsc::Receiver<Result<Page>>,
+    _task: AbortOnDropHandle<()>,
+}
+
+impl ParallelPages {
+    /// The pages of these lanes, in this order, each at most as large as `most`. `doing` describes the read in
+    /// messages.
+    pub fn of<S: Source>(
+        policy: &Policy,
+        doing: &'static str,
+        source: &Arc<S>,
+        lanes: Vec<Bounds>,
+        most: Budget,
+    ) -> Self {
+        let left = lanes.len();
+        let mut shares = vec![Vec::new(); READERS.min(left)];
+        let count = shares.len();
+        for (at, bounds) in lanes.into_iter().enumerate() {
+            shares[at % count].push(bounds);
+        }
+        let readers = (0..).zip(shares).map(|(number, share)| {
+            let pages = Pages::of(policy, doing, source.clone(), share, most);
+            Reader::begin(pages.one_of(count, number))
+        });
+        ParallelPages {
+            readers: readers.collect(),
+            at: 0,
+            left,
+        }
+    }
+
+    /// The next page, or `None` at the end; a page may be empty.
+    pub async fn next(&mut self) -> Result<Option<Page>> {
+        if self.left == 0 {
+            return Ok(None);
+        }
+        let page = self.readers[self.at].pages.recv().await;
+        // A reader that stops without a last page has failed; its lane is not finished.
+        let silent = || Error::new(Kind::Failed, "a reader thread ended too early");
+        let page = page.ok_or_else(silent)??;
+        if page.is_last {
+            self.left -= 1;
+            self.at = (self.at + 1) % self.readers.len();
+        }
+        Ok(Some(page))
+    }
+}
+
+impl Reader {
+    fn begin<S: Source>(pages: Pages<Arc<S>>) -> Self {
+        let (sender, receiver) = mpsc::channel(1);
+        Reader {
+            pages: receiver,
+            _task: AbortOnDropHandle::new(tokio::spawn(read(pages, sender))),
+        }
+    }
+}
+
+async fn read<S: Source>(mut pages: Pages<Arc<S>>, sender: mpsc::Sender<Result<Page>>) {
+    // Waits for room before it reads, to hold no second page.
+    while let Ok(room) = sender.reserve().await {
+        match pages.next().await {
+            Ok(Some(page)) => room.send(Ok(page)),
+            Ok(None) => return,
+            Err(error) => return room.send(Err(error)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

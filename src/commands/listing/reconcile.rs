@@ -1,0 +1,357 @@
+//! Compares live and archived ids after a backup, because the collection may have changed in the meantime.
+//!
+//! Both sides are read in key order and merged in constant memory. Creation times show whether an object is missing
+//! from the archive or was added later.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::archive::Archive;
+use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
+use crate::commands::listing::pages::Pages;
+use crate::error::{Error, Kind, Reaction, Result};
+use crate::job::{Bounds, Member};
+use crate::journal::JobFolder;
+use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
+use crate::pipe::{Budget, Source, Suspicion};
+use crate::retry::Policy;
+use crate::weaviate::{Client, CollectionSource, is_closed};
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+
+/// The result of the comparison.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Census {
+    /// Missing in the archive, although created before the backup started.
+    pub lost: u64,
+    /// Missing in the archive, and created after the backup started.
+    pub added: u64,
+    /// In the archive, but deleted from the collection.
+    pub removed: u64,
+}
+
+/// How an object is told to be older than the backup.
+#[derive(Clone, Copy)]
+pub(crate) struct Since {
+    /// The server's time at the start, in Unix milliseconds.
+    pub started: i64,
+    /// True if only matching objects are read. Then an older object may match only since it was changed.
+    pub is_filtered: bool,
+}
+
+impl Census {
+    fn live_only(&mut self, times: Times, since: Since) {
+        let then = match since.is_filtered {
+            true => times.updated,
+            false => times.created,
+        };
+        if then < since.started {
+            self.lost += 1
+        } else {
+            self.added += 1
+        }
+    }
+}
+
+/// Compares the live ids with those in a finished archive; also returns the number of live ids. `known` are the objects
+/// that could not be read.
+pub(crate) async fn compare(
+    policy: &Policy,
+    live: &impl Source,
+    archive: &Archive,
+    known: &BTreeSet<Key>,
+    since: Since,
+) -> Result<(Census, u64)> {
+    let archived = archive.source();
+    let archived = InOrder::of(policy, &archived, lanes_in_order(archive));
+    compare_keys(policy, live, archived, known, since).await
+}
+
+/// Like [`compare`], with the keys of the archive.
+pub(crate) async fn compare_keys(
+    policy: &Policy,
+    live: &impl Source,
+    archived: impl KeyStream<Error = Error>,
+    known: &BTreeSet<Key>,
+    since: Since,
+) -> Result<(Census, u64)> {
+    let (mut census, mut listed) = (Census::default(), 0);
+    let live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let mut keys = KeyMerge::new(archived, live);
+    while let Some((key, pair)) = keys.next().await? {
+        listed += u64::from(!matches!(pair, Pair::First(_)));
+        match pair {
+            Pair::First(_) => census.removed += 1,
+            Pair::Second(times) if !known.contains(&key) => census.live_only(times, since),
+            Pair::Second(_) | Pair::Both(..) => {}
+        }
+    }
+    Ok((census, listed))
+}
+
+/// Live objects that the archive lacks or has with another update time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Unarchived {
+    pub count: u64,
+    /// The earliest of their update times, in Unix milliseconds by the server's clock; none without objects.
+    pub earliest: Option<i64>,
+}
+
+/// Compares every live object with the archive.
+pub(crate) async fn unarchived(
+    policy: &Policy,
+    live: &impl Source,
+    archive: &Archive,
+) -> Result<Unarchived> {
+    let archived = archive.source();
+    let archived = InOrder::of(policy, &archived, lanes_in_order(archive));
+    let live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let (mut keys, mut found) = (KeyMerge::new(archived, live), Unarchived::default());
+    while let Some((_, pair)) = keys.next().await? {
+        let updated = match pair {
+            Pair::Second(now) => now.updated,
+            Pair::Both(then, now) if then.updated != now.updated => now.updated,
+            Pair::First(_) | Pair::Both(..) => continue,
+        };
+        found.count += 1;
+        found.earliest = Some(found.earliest.unwrap_or(updated).min(updated));
+    }
+    Ok(found)
+}
+
+/// The latest update time in an archive, in Unix milliseconds by the server's clock; 0 for an empty archive.
+pub(crate) async fn last_update(policy: &Policy, archive: &Archive) -> Result<i64> {
+    let source = archive.source();
+    let mut archived = InOrder::of(policy, &source, source.lanes());
+    let mut last = 0;
+    while let Some((_, times)) = archived.next().await? {
+        last = last.max(times.updated);
+    }
+    Ok(last)
+}
+
+/// The ids of the objects of a source, each once, even if several tenants have it.
+pub(crate) async fn ids(policy: &Policy, source: &impl Source) -> Result<BTreeSet<ObjectId>> {
+    let mut keys = InOrder::of(policy, source, source.lanes());
+    let mut ids = BTreeSet::new();
+    while let Some((key, _)) = keys.next().await? {
+        ids.insert(key.id);
+    }
+    Ok(ids)
+}
+
+/// One lane per frame, sorted by first key. The lanes of a backup do not overlap, so this is the order of keys.
+fn lanes_in_order(archive: &Archive) -> Vec<Bounds> {
+    let frames = archive
+        .trailer()
+        .map(|trailer| trailer.integrity.frames.as_slice())
+        .unwrap_or_default();
+    let mut order: Vec<(Option<&Key>, u64)> = frames
+        .iter()
+        .zip(0..)
+        .map(|(frame, index)| (frame.first.as_ref().map(|key| &key.0), index))
+        .collect();
+    order.sort();
+    order
+        .into_iter()
+        .map(|(_, index)| Bounds::Frames {
+            from: index,
+            to: index + 1,
+        })
+        .collect()
+}
+
+/// What remains in a collection after a clear by id.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Remains {
+    /// Objects that cannot be deleted.
+    pub stuck: u64,
+    /// Objects that were created or changed after the clear started.
+    pub newer: u64,
+    /// Objects that cannot be read, if it depends on their contents whether they are deleted.
+    #[serde(default)]
+    pub unread: u64,
+}
+
+/// Counts the remaining objects after every id was deleted: objects created after `began` (the server's time in Unix
+/// milliseconds), and objects that cannot be deleted. Tries to delete each older object on its own, because the index
+/// may have a different spelling of its id.
+///
+/// Objects updated after `updated_until` are not in the archive that was made before, and are kept.
+pub(crate) async fn remains(
+    policy: &Policy,
+    client: &Client,
+    name: &CollectionName,
+    live: &CollectionSource,
+    (began, updated_until): (i64, Option<i64>),
+) -> Result<Remains> {
+    let (mut stuck, mut newer, mut unread) = (0_u64, 0_u64, 0_u64);
+    let has_filters = live.has_filters();
+    let mut live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    while let Some((key, times)) = live.next().await? {
+        if has_filters && times == Times::default() {
+            unread += 1;
+            continue;
+        }
+        let is_spared = updated_until.is_some_and(|until| times.updated > until);
+        if is_spared || !is_older(times.created, began) {
+            newer += 1;
+            continue;
+        }
+        stuck += u64::from(is_stuck(policy, client, name, &key).await?);
+    }
+    Ok(Remains {
+        stuck,
+        newer,
+        unread,
+    })
+}
+
+/// The server returns its time in whole seconds, rounded down.
+pub(crate) fn is_older(created: i64, began: i64) -> bool {
+    created < began + 1_000
+}
+
+/// Deletes one object by its id. True if the object still exists because the server fails repeatedly on it alone.
+async fn is_stuck(
+    policy: &Policy,
+    client: &Client,
+    name: &CollectionName,
+    key: &Key,
+) -> Result<bool> {
+    let mut tries = policy.tries("delete an object");
+    let mut suspicion = Suspicion::default();
+    loop {
+        match client.delete_object(name, key).await {
+            Ok(()) => break,
+            Err(error) if error.reaction() == Reaction::Suspect && !is_closed(&error) => {
+                if suspicion.grows_certain(&error) {
+                    break;
+                }
+                tries.pause(error).await?;
+            }
+            Err(error) => tries.pause(error).await?,
+        }
+    }
+    policy
+        .run("find an object", || client.has_object(name, key))
+        .await
+}
+
+/// The number of readable objects of a source, and the first of them, at most `most`.
+pub(crate) async fn count(
+    policy: &Policy,
+    live: &CollectionSource,
+    most: usize,
+) -> Result<(u64, Vec<(Key, Times)>)> {
+    let mut live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let (mut count, mut first) = (0, Vec::new());
+    while let Some((key, times)) = live.next().await? {
+        if times != Times::default() {
+            count += 1;
+            first.extend((first.len() < most).then_some((key, times)));
+        }
+    }
+    Ok((count, first))
+}
+
+/// The first objects of a collection, at most `most`. An unreadable object has the time zero.
+pub(crate) async fn first(
+    policy: &Policy,
+    live: &CollectionSource,
+    most: usize,
+) -> Result<Vec<(Key, Times)>> {
+    let mut live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let mut first = Vec::new();
+    while first.len() < most
+        && let Some(next) = live.next().await?
+    {
+        first.push(next);
+    }
+    Ok(first)
+}
+
+/// The rejected keys of a collection, from the job's `rejects.jsonl`.
+pub(crate) fn read_rejected(folder: &JobFolder, of: Member) -> Result<BTreeSet<Key>> {
+    rejected_in(&folder.rejected()?.unwrap_or_default(), of)
+}
+
+/// The rejected keys of a collection in the text of a `rejects.jsonl`.
+pub(crate) fn rejected_in(text: &str, of: Member) -> Result<BTreeSet<Key>> {
+    Ok(reasons_in(text, of)?.into_keys().collect())
+}
+
+/// Like [`rejected_in`], with the reason for each key.
+pub(crate) fn reasons_in(text: &str, of: Member) -> Result<BTreeMap<Key, String>> {
+    #[derive(serde::Deserialize)]
+    struct Line {
+        id: String,
+        tenant: Option<String>,
+        #[serde(default)]
+        member: Member,
+        #[serde(default)]
+        reason: String,
+    }
+    let mut keys = BTreeMap::new();
+    for line in text.lines() {
+        let line: Line = serde_json::from_str(line).map_err(|cause| {
+            Error::new(Kind::Failed, "`rejects.jsonl` is damaged").with_cause(cause)
+        })?;
+        if line.member == of {
+            let key = Key {
+                tenant: Tenant::named(line.tenant.as_deref().unwrap_or("")),
+                id: ObjectId::parse(&line.id)?,
+            };
+            keys.insert(key, line.reason);
+        }
+    }
+    Ok(keys)
+}
+
+/// Keys with their times, in order, read page by page.
+pub(crate) struct InOrder<'a, S: Source> {
+    pages: Pages<&'a S>,
+    page: std::vec::IntoIter<(Key, Times)>,
+}
+
+impl<'a, S: Source> InOrder<'a, S> {
+    pub fn of(policy: &Policy, source: &'a S, bounds: Vec<Bounds>) -> Self {
+        InOrder::in_pages_of(None, policy, source, bounds)
+    }
+
+    /// With at most this number of keys in a page; `None` for the usual size.
+    pub fn in_pages_of(
+        keys: Option<u32>,
+        policy: &Policy,
+        source: &'a S,
+        bounds: Vec<Bounds>,
+    ) -> Self {
+        let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
+        InOrder {
+            pages: Pages::of(policy, "compare ids", source, bounds, most),
+            page: Vec::new().into_iter(),
+        }
+    }
+}
+
+impl<S: Source> KeyStream for InOrder<'_, S> {
+    type Value = Times;
+    type Error = Error;
+
+    async fn next(&mut self) -> Result<Option<(Key, Times)>> {
+        loop {
+            if let Some(next) = self.page.next() {
+                return Ok(Some(next));
+            }
+            let Some(page) = self.pages.next().await? else {
+                return Ok(None);
+            };
+            let mut objects = page.times()?;
+            // The object exists, but its times are unknown.
+            let unreadable = page.unreadable.into_iter();
+            objects.extend(unreadable.map(|reject| (reject.key, Times::default())));
+            self.page = objects.into_iter();
+        }
+    }
+}

@@ -1,0 +1,386 @@
+//! The versions of objects that a job has read, on disk: each key with its update time.
+//!
+//! An object has changed if its update time differs from the recorded one, whatever any clock says: the server stamps an
+//! object before it vectorizes it, so a write may appear minutes after its stamp.
+//!
+//! The file is a sequence of runs, each sorted and with a checksum; of a repeated key the last run counts. Memory holds
+//! the first and last key of each run. The file is synced only on request: an object without a version is compared by its contents.
+
+use std::collections::VecDeque;
+use std::fs::{File, OpenOptions};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use crate::commands::listing::key_merge::{KeyStream, Next};
+use crate::error::{Error, IoContext, Kind, Result};
+use crate::format::PackedKeys;
+use crate::model::Key;
+use crate::sync::Mutex;
+
+/// The length and the checksum before each run, in bytes.
+const HEAD: usize = 4 + 8;
+/// The maximum number of versions in a run.
+const MAX_RUN: usize = 2_000;
+
+/// The version of an object that a job has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Version {
+    /// The one with this update time.
+    Updated(i64),
+    /// Any version, or none.
+    Uncertain,
+    Deleted,
+}
+
+impl Version {
+    /// The version of an object that was read after `started`, by the source's clock. An object that was updated later
+    /// may be updated once more within the same millisecond.
+    pub fn read_after(updated: i64, started: i64) -> Self {
+        if updated < started {
+            Version::Updated(updated)
+        } else {
+            Version::Uncertain
+        }
+    }
+
+    fn number(self) -> i64 {
+        match self {
+            Version::Updated(time) => time,
+            Version::Uncertain => i64::MAX,
+            Version::Deleted => i64::MIN,
+        }
+    }
+
+    fn of(number: i64) -> Self {
+        match number {
+            i64::MAX => Version::Uncertain,
+            i64::MIN => Version::Deleted,
+            time => Version::Updated(time),
+        }
+    }
+}
+
+/// A file of versions.
+pub(crate) struct Versions {
+    path: PathBuf,
+    file: File,
+    runs: Mutex<Vec<Run>>,
+}
+
+#[derive(Clone)]
+struct Run {
+    first: Key,
+    last: Key,
+    offset: u64,
+    /// The offset of the next run.
+    end: u64,
+}
+
+impl Versions {
+    /// Opens or creates the file, and drops a damaged end.
+    pub fn open(path: &Path) -> Result<Self> {
+        let mut options = OpenOptions::new();
+        let file = options
+            .read(true)
+            .write(true)
+            .create(true)
+            .mode(0o600)
+            .open(path);
+        let versions = Versions {
+            path: path.to_owned(),
+            file: file.doing(|| format!("cannot open `{}`", path.display()))?,
+            runs: Mutex::default(),
+        };
+        let mut offset = 0;
+        while let Some((entries, end)) = versions.read(offset)
+            && let Some(run) = Run::of(&entries, offset, end)
+        {
+            versions.runs.lock().push(run);
+            offset = end;
+        }
+        versions
+            .file
+            .set_len(offset)
+            .doing(|| versions.cannot_write())?;
+        Ok(versions)
+    }
+
+    fn cannot_write(&self) -> String {
+        format!("cannot write `{}`", self.path.display())
+    }
+
+    /// Records versions; they replace earlier ones of the same objects.
+    pub fn add(&self, versions: impl IntoIterator<Item = (Key, Version)>) -> Result<()> {
+        let mut versions: Vec<(Key, Version)> = versions.into_iter().collect();
+        versions.sort_by(|one, two| one.0.cmp(&two.0));
+        for entries in versions.chunks(MAX_RUN) {
+            let bytes = encode(entries)?;
+            let mut runs = self.runs.lock();
+            let offset = runs.last().map_or(0, |run| run.end);
+            self.file
+                .write_all_at(&bytes, offset)
+                .doing(|| self.cannot_write())?;
+            runs.extend(Run::of(entries, offset, offset + bytes.len() as u64));
+        }
+        Ok(())
+    }
+
+    /// Records the same version for all these objects.
+    pub fn set(&self, keys: &[Key], version: Version) -> Result<()> {
+        self.add(keys.iter().map(|key| (key.clone(), version)))
+    }
+
+    /// The number of objects that have a version. Reads the whole file.
+    pub async fn count(&self) -> Result<u64> {
+        let (mut recorded, mut count) = (self.between(None, None), 0);
+        while recorded.next().await?.is_some() {
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// Makes the recorded versions durable.
+    pub fn make_durable(&self) -> Result<()> {
+        self.file.sync_data().doing(|| self.cannot_write())
+    }
+
+    /// Forgets all versions. No reader may be in use.
+    pub fn clear(&self) -> Result<()> {
+        self.runs.lock().clear();
+        self.file.set_len(0).doing(|| self.cannot_write())
+    }
+
+    /// The versions that are recorded now, after one key and up to another.
+    pub fn between(&self, after: Option<Key>, until: Option<Key>) -> VersionReader<'_> {
+        let mut waiting = self.runs.lock().clone();
+        waiting.retain(|run| after.as_ref().is_none_or(|after| run.last > *after));
+        waiting.sort_by(|one, two| two.first.cmp(&one.first));
+        VersionReader {
+            versions: self,
+            after,
+            until,
+            waiting,
+            open: Vec::new(),
+            peeked: None,
+        }
+    }
+
+    /// The run at an offset with the offset after it; `None` if it is missing or damaged.
+    fn read(&self, offset: u64) -> Option<(Vec<(Key, Version)>, u64)> {
+        let mut head = [0; HEAD];
+        self.file.read_exact_at(&mut head, offset).ok()?;
+        let (length, checksum) = head.split_first_chunk()?;
+        let length = u32::from_le_bytes(*length) as usize;
+        let mut body = vec![0; length.min(MAX_RUN * 300)];
+        self.file
+            .read_exact_at(&mut body, offset + HEAD as u64)
+            .ok()?;
+        let entries = blake3::hash(&body)
+            .as_bytes()
+            .starts_with(checksum)
+            .then(|| decode(&body))??;
+        Some((entries, offset + (HEAD + length) as u64))
+    }
+}
+
+impl Run {
+    fn of(entries: &[(Key, Version)], offset: u64, end: u64) -> Option<Self> {
+        Some(Run {
+            first: entries.first()?.0.clone(),
+            last: entries.last()?.0.clone(),
+            offset,
+            end,
+        })
+    }
+}
+
+fn encode(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
+    let (mut body, mut keys) = (Vec::with_capacity(entries.len() * 25), PackedKeys::new());
+    for (key, version) in entries {
+        keys.write(key, &mut body)?;
+        body.extend(version.number().to_le_bytes());
+    }
+    let (length, checksum) = ((body.len() as u32).to_le_bytes(), blake3::hash(&body));
+    let checksum = &checksum.as_bytes()[..HEAD - length.len()];
+    Ok([&length[..], checksum, &body].concat())
+}
+
+fn decode(mut body: &[u8]) -> Option<Vec<(Key, Version)>> {
+    let (mut entries, mut keys) = (Vec::new(), PackedKeys::new());
+    while !body.is_empty() {
+        let (key, rest) = keys.read(body)?;
+        let (version, rest) = rest.split_first_chunk()?;
+        entries.push((key, Version::of(i64::from_le_bytes(*version))));
+        body = rest;
+    }
+    Some(entries)
+}
+
+/// The last version of each object that is not deleted, in the order of keys. Only runs that overlap are in memory.
+pub(crate) struct VersionReader<'a> {
+    versions: &'a Versions,
+    after: Option<Key>,
+    until: Option<Key>,
+    /// The runs that were not read yet; the one with the first key is at the end.
+    waiting: Vec<Run>,
+    /// The rest of each run that is being read, with its offset.
+    open: Vec<(u64, VecDeque<(Key, Version)>)>,
+    /// What [`VersionReader::of`] has read too far.
+    peeked: Option<(Key, Version)>,
+}
+
+impl VersionReader<'_> {
+    /// The version of an object. The keys must be asked for in order.
+    pub fn of(&mut self, key: &Key) -> Result<Option<Version>> {
+        while let Some((next, version)) = self.advance()? {
+            if next >= *key {
+                let found = (next == *key).then_some(version);
+                self.peeked = Some((next, version));
+                return Ok(found);
+            }
+        }
+        Ok(None)
+    }
+
+    fn advance(&mut self) -> Next<Version, Error> {
+        if self.peeked.is_some() {
+            return Ok(self.peeked.take());
+        }
+        while let Some(key) = self.smallest()? {
+            if self.until.as_ref().is_some_and(|until| key > *until) {
+                break;
+            }
+            let mut last = (0, Version::Deleted);
+            for (offset, entries) in &mut self.open {
+                while let Some((_, version)) = entries.front().filter(|(next, _)| *next == key) {
+                    if *offset >= last.0 {
+                        last = (*offset, *version);
+                    }
+                    entries.pop_front();
+                }
+            }
+            self.open.retain(|(_, entries)| !entries.is_empty());
+            if last.1 != Version::Deleted && self.after.as_ref().is_none_or(|after| key > *after) {
+                return Ok(Some((key, last.1)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The next key, after every run that may have it was opened.
+    fn smallest(&mut self) -> Result<Option<Key>> {
+        loop {
+            let heads = self.open.iter().filter_map(|(_, entries)| entries.front());
+            let smallest = heads.map(|(key, _)| key).min();
+            let Some(run) = self
+                .waiting
+                .pop_if(|run| smallest.is_none_or(|key| run.first <= *key))
+            else {
+                return Ok(smallest.cloned());
+            };
+            let Some((entries, _)) = self.versions.read(run.offset) else {
+                let message = format!("`{}` is damaged", self.versions.path.display());
+                return Err(Error::new(Kind::Failed, message)
+                    .with_hint("run the command again with --resume"));
+            };
+            self.open.push((run.offset, entries.into()));
+        }
+    }
+}
+
+impl KeyStream for VersionReader<'_> {
+    type Value = Version;
+    type Error = Error;
+
+    async fn next(&mut self) -> Next<Version, Error> {
+        self.advance()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::model::{ObjectId, Tenant};
+
+    fn all(mut reader: VersionReader<'_>) -> Vec<(Key, Version)> {
+        std::iter::from_fn(|| reader.advance().unwrap()).collect()
+    }
+
+    fn key(tenant: &str, id: u128) -> Key {
+        let (tenant, id) = (Tenant::named(tenant), ObjectId::from_u128(id));
+        Key { tenant, id }
+    }
+
+    #[test]
+    fn the_last_version_of_each_object_is_read_in_order() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("versions");
+        let (versions, mut expected) = (Versions::open(&path).unwrap(), BTreeMap::new());
+        let mut random = fastrand::Rng::with_seed(7);
+        for time in 0..60 {
+            let version =
+                [Version::Updated(time), Version::Uncertain, Version::Deleted][random.usize(..3)];
+            let mut any = |_| key(["", "a", "b"][random.usize(..3)], random.u128(..300));
+            let keys: Vec<Key> = (0..40).map(&mut any).collect();
+            versions.set(&keys, version).unwrap();
+            expected.extend(keys.into_iter().map(|key| (key, version)));
+        }
+        expected.retain(|_, version| *version != Version::Deleted);
+        let versions = Versions::open(&path).unwrap();
+        assert_eq!(
+            all(versions.between(None, None)),
+            Vec::from_iter(expected.clone())
+        );
+        let (after, until) = (key("a", 100), key("b", 20));
+        let part = expected
+            .iter()
+            .filter(|(key, _)| **key > after && **key <= until);
+        let part: Vec<_> = part.map(|(key, version)| (key.clone(), *version)).collect();
+        assert_eq!(all(versions.between(Some(after), Some(until))), part);
+        let mut reader = versions.between(None, None);
+        for key in (0..300).map(|id| key("a", id)) {
+            assert_eq!(reader.of(&key).unwrap(), expected.get(&key).copied());
+        }
+    }
+
+    #[test]
+    fn a_damaged_end_is_dropped() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("versions");
+        let versions = Versions::open(&path).unwrap();
+        versions.set(&[key("", 1)], Version::Updated(5)).unwrap();
+        versions.set(&[key("", 2)], Version::Updated(6)).unwrap();
+        let mut bytes = std::fs::read(&path).unwrap();
+        *bytes.last_mut().unwrap() ^= 1;
+        std::fs::write(&path, bytes).unwrap();
+        let versions = Versions::open(&path).unwrap();
+        assert_eq!(
+            all(versions.between(None, None)),
+            [(key("", 1), Version::Updated(5))]
+        );
+    }
+
+    fn bodies() -> [Vec<u8>; 1] {
+        let entries = [("", 1), ("a", 1), ("a", 2)]
+            .map(|(tenant, id)| (key(tenant, id), Version::Updated(5)));
+        [encode(&entries).unwrap().split_off(HEAD)]
+    }
+
+    /// Reads a file with the input as two runs with correct checksums, and as a torn end.
+    fn reader() -> impl FnMut(&[u8]) -> bool {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        move |body: &[u8]| {
+            let (length, checksum) = ((body.len() as u32).to_le_bytes(), blake3::hash(body));
+            let run = [&length[..], &checksum.as_bytes()[..8], body].concat();
+            std::fs::write(file.path(), [&run[..], &run, body].concat()).unwrap();
+            if let Some(entries) = decode(body) {
+                assert_eq!(decode(&encode(&entries).unwrap()[HEAD..]), Some(entries));
+            }
+            !all(Versions::open(file.path()).unwrap().between(None, None)).is_empty()
+        }
+    }
+
+    crate::fuzz::fuzz!(versions_of_objects, bodies(), reader());
+}

@@ -1,0 +1,76 @@
+//! `health`: checks REST, readiness, gRPC and the nodes, within seconds.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Map, Value};
+
+use crate::commands::live::lookup;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
+use crate::weaviate::{Client, Connection, Role, Transport};
+
+/// The time limit of all checks together. A server that does not answer at all is reported by the first one.
+const LIMIT: Duration = Duration::from_secs(5);
+/// What the other checks get after a slow first one.
+const LEAST: Duration = Duration::from_millis(500);
+
+/// The results of all checks. Fails if the server is not ready, or if a check that every job needs gets no answer.
+pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> {
+    let began = Instant::now();
+    let client = Client::new(connection, Role::Source)?;
+    let version = lookup::version(session, &client).await?;
+    let left = match session.policy.wait_for_server {
+        Some(_) => LIMIT,
+        None => LIMIT.saturating_sub(began.elapsed()).max(LEAST),
+    };
+    let (is_ready, grpc, nodes) = tokio::join!(
+        in_time(left, "the readiness check", async {
+            Ok(client.is_ready().await)
+        }),
+        in_time(left, "gRPC", client.reach_grpc(None)),
+        in_time(left, "the list of nodes", client.nodes()),
+    );
+    let (is_ready, nodes) = (is_ready?, nodes?);
+    let mut plan = Plan::new("health");
+    plan.field("server", client.address())
+        .field("version", version)
+        .flag("ready", is_ready);
+    let words = match (client.transport(), grpc) {
+        (Transport::Rest, _) => "not used".to_owned(),
+        (_, Ok(())) => "yes".to_owned(),
+        (Transport::Grpc, Err(error)) => return Err(error),
+        (Transport::Auto, Err(error)) => format!("no: {error}"),
+    };
+    plan.typed("grpc", words, client.reaches_grpc());
+    let mut members = Map::new();
+    for (node, status) in nodes {
+        plan.words(format!("node {node}"), &status);
+        members.insert(node, Value::from(status));
+    }
+    plan.member("nodes", members);
+    match is_ready {
+        true => Ok(plan),
+        false => Err(Error::new(
+            Kind::Exhausted,
+            format!("{} is not ready", client.address()),
+        )),
+    }
+}
+
+async fn in_time<T>(
+    limit: Duration,
+    name: &str,
+    check: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let late = |_| {
+        let limit = humantime::format_duration(Duration::from_millis(limit.as_millis() as u64));
+        Err(Error::new(
+            Kind::Exhausted,
+            format!("{name}: no answer within {limit}"),
+        ))
+    };
+    tokio::time::timeout(limit, check)
+        .await
+        .unwrap_or_else(late)
+}

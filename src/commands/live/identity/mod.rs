@@ -1,0 +1,340 @@
+//! Decides whether a collection is still the same one, on the same server. Every verb asks this module, and no other.
+//!
+//! A name does not identify a collection: it may be deleted and re-created, and other servers may use the same name.
+//! There are three answers:
+//!
+//! - *Yes* needs proof: equal shard names, which are random at each creation, or a witness. A witness is an object that
+//!   this job read or wrote and that still has the same creation time.
+//! - *No* needs proof, too: other shard names, no such collection, or another definition than the job left.
+//! - Everything else is *Unknown*, which is never treated as yes.
+//!
+//! The address is checked separately: a server restored from a physical backup has the same shards, ids and times.
+
+mod activation;
+mod guard;
+mod marks;
+mod place;
+pub(crate) mod replicas;
+mod source;
+mod witness;
+mod writers;
+
+use std::fmt;
+
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::journal::{JobFolder, State};
+use crate::model::{CollectionName, Definition};
+use crate::retry::Policy;
+use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
+pub(crate) use activation::ask_activating;
+pub(crate) use guard::Guard;
+pub(crate) use marks::{LastDeletion, Left, Marks, Witness};
+pub(crate) use place::{are_different_clusters, check_address};
+pub use source::as_source;
+pub(crate) use source::{note_source, record_source_move};
+pub(crate) use witness::{MAX_FIRST_WITNESSES, first_witnesses};
+pub(crate) use writers::{unfinished_writers, warn_of_unfinished_writers};
+
+/// Whether a collection is the one of a job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Same {
+    /// It is the same collection.
+    Yes(Proof),
+    /// It is a different collection or no longer exists, for this reason.
+    No(String),
+    /// It cannot be identified.
+    Unknown(Doubt),
+}
+
+/// Why a collection cannot be identified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    /// The job has recorded nothing that identifies the collection.
+    NoMarks(CollectionName),
+    /// All witnesses are in inactive tenants, and a request would activate these.
+    Inactive(CollectionName),
+    /// This number of witnesses was checked, and each was changed or deleted.
+    NotFound(CollectionName, usize),
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Doubt::NoMarks(name) => write!(f, "collection `{name}` cannot be identified"),
+            Doubt::Inactive(name) => write!(
+                f,
+                "collection `{name}` cannot be identified: the tenants that the job remembers are inactive or deleted"
+            ),
+            Doubt::NotFound(name, asked) => write!(
+                f,
+                "collection `{name}` cannot be identified: every object that the job remembers was changed or deleted ({asked} checked)"
+            ),
+        }
+    }
+}
+
+/// What proves that it is the same collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// Its shards have the recorded names.
+    Shards,
+    /// An object has the recorded creation time.
+    Witness,
+    /// All witnesses are deleted, as the job recorded before; definition and tenants are unchanged since then.
+    Emptied,
+}
+
+impl Same {
+    /// True if the identity is proven.
+    pub fn is_yes(&self) -> bool {
+        matches!(self, Same::Yes(_))
+    }
+}
+
+/// Identifies the collection, with retries.
+pub(crate) async fn ask(
+    policy: &Policy,
+    client: &Client,
+    name: &CollectionName,
+    marks: &Marks,
+) -> Result<Same> {
+    let look = || look(client, name, marks);
+    policy.run("check the collection", look).await
+}
+
+/// Identifies the collection without retries; for callers that are retried as a whole.
+pub(crate) async fn look(client: &Client, name: &CollectionName, marks: &Marks) -> Result<Same> {
+    let here = client.address();
+    match client.collection(name).await? {
+        Collection::Found(found) => look_at(client, name, &found, marks).await,
+        Collection::Missing => Ok(Same::No(format!(
+            "there is no collection `{name}` at {here}"
+        ))),
+        Collection::Alias(real) => Ok(Same::No(format!(
+            "`{name}` at {here} is now an alias of `{real}`"
+        ))),
+    }
+}
+
+/// Like [`look`], for a collection whose definition was just read.
+pub(crate) async fn look_at(
+    client: &Client,
+    name: &CollectionName,
+    found: &Definition,
+    marks: &Marks,
+) -> Result<Same> {
+    let now = Incarnation::of(client, name, found).await?;
+    let are_told = !now.shards.is_empty() && !marks.shards.is_empty();
+    if are_told && now.shards != marks.shards {
+        return Ok(Same::No(format!(
+            "collection `{name}` was deleted and re-created"
+        )));
+    }
+    if let Some(left) = &marks.definition
+        && let Some(first) = definitions_match(left, found)?.first()
+    {
+        return Ok(Same::No(format!(
+            "the definition of collection `{name}` was changed: {first}"
+        )));
+    }
+    if are_told {
+        return Ok(Same::Yes(Proof::Shards));
+    }
+    match (
+        check_witnesses(client, name, found, marks).await?,
+        &marks.last_deletion,
+    ) {
+        (Same::Unknown(_), Some(last)) if is_as_emptied(client, name, found, last).await? => {
+            Ok(Same::Yes(Proof::Emptied))
+        }
+        (same, _) => Ok(same),
+    }
+}
+
+async fn is_as_emptied(
+    client: &Client,
+    name: &CollectionName,
+    found: &Definition,
+    last: &LastDeletion,
+) -> Result<bool> {
+    if !definitions_match(&last.definition, found)?.is_empty() {
+        return Ok(false);
+    }
+    let tenants = match found.has_tenants()? {
+        true => client.tenants(name).await?,
+        false => Vec::new(),
+    };
+    let names: Vec<String> = tenants.into_iter().map(|tenant| tenant.name).collect();
+    Ok(names == last.tenants)
+}
+
+/// Checks the witnesses. Skips inactive tenants: a request would activate them, or fail.
+async fn check_witnesses(
+    client: &Client,
+    name: &CollectionName,
+    found: &Definition,
+    marks: &Marks,
+) -> Result<Same> {
+    if marks.witnesses.is_empty() {
+        return Ok(Same::Unknown(Doubt::NoMarks(name.clone())));
+    }
+    let tenants = marks.witness_tenants();
+    let active: Option<Vec<String>> = match found.has_tenants()? {
+        false => None,
+        true => {
+            let states = client.states_of(name, &tenants).await?.into_iter();
+            let active = states.filter(|tenant| tenant.status == TenantStatus::Hot);
+            Some(active.map(|tenant| tenant.name).collect())
+        }
+    };
+    let mut asked = 0;
+    for witness in &marks.witnesses {
+        let tenant = witness.key.tenant.name();
+        let can_be_asked = match (&active, tenant) {
+            (None, None) => true,
+            (Some(active), Some(tenant)) => active.iter().any(|name| name == tenant),
+            _ => false,
+        };
+        if !can_be_asked {
+            continue;
+        }
+        asked += 1;
+        if client.created(name, &witness.key).await? == Some(witness.created) {
+            return Ok(Same::Yes(Proof::Witness));
+        }
+    }
+    Ok(Same::Unknown(match asked {
+        0 => Doubt::Inactive(name.clone()),
+        _ => Doubt::NotFound(name.clone(), asked),
+    }))
+}
+
+/// How a resumed job may continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Continue {
+    /// Continue: it is the same collection, or the user vouches for it.
+    AsItIs,
+    /// Nothing was committed and the collection cannot be identified: make a new plan and have it confirmed.
+    PlanAgain,
+}
+
+/// True if the user vouches for the collection with `--moved` and nothing contradicts that. A server that has moved
+/// still has the same objects, so at a new address missing witnesses are a contradiction.
+pub(crate) fn is_vouched_for(
+    session: &Session,
+    state: &State,
+    client: &Client,
+    same: &Same,
+) -> bool {
+    session.is_moved
+        && match same {
+            Same::Yes(_) => true,
+            Same::No(_) => false,
+            Same::Unknown(Doubt::NotFound(..) | Doubt::Inactive(_)) => is_home(state, client),
+            Same::Unknown(Doubt::NoMarks(_)) => true,
+        }
+}
+
+/// True at the address of the job.
+pub(crate) fn is_home(state: &State, client: &Client) -> bool {
+    let home = state.address.as_deref();
+    home.is_none_or(|home| home == client.address())
+}
+
+/// Like [`is_vouched_for`], where that takes the place of a confirmation. At a new address the user must see the plan.
+pub(crate) fn is_vouched_at_home(
+    session: &Session,
+    state: &State,
+    client: &Client,
+    same: &Same,
+) -> bool {
+    is_home(state, client) && is_vouched_for(session, state, client, same)
+}
+
+/// Decides whether a resumed job may continue.
+pub(crate) fn may_continue(
+    session: &Session,
+    (state, client): (&State, &Client),
+    same: &Same,
+    has_committed: bool,
+) -> Result<Continue> {
+    match same {
+        Same::Yes(_) => Ok(Continue::AsItIs),
+        Same::No(why) => {
+            Err(refused(state, why)
+                .with_hint(format!("pass --restart to start over with the current collection; if there is none, run `elysiactl jobs cancel {}`", state.job)))
+        }
+        Same::Unknown(_) if !has_committed => Ok(Continue::PlanAgain),
+        Same::Unknown(why) if is_vouched_for(session, state, client, same) => {
+            session.warn(&format!("{why}; continuing because of --moved"));
+            Ok(Continue::AsItIs)
+        }
+        Same::Unknown(why) if session.is_moved => Err(refused(state, &why.to_string())
+            .with_hint("pass --restart to start over")),
+        Same::Unknown(why) => Err(refused(state, &why.to_string()).with_hint(
+            "if you know that it is the same collection, pass --moved; otherwise start over with --restart",
+        )),
+    }
+}
+
+/// Records the new address and what identifies the collection from now on, if the job continues because of `--moved`.
+pub(crate) async fn record_move(
+    session: &Session,
+    folder: &JobFolder,
+    state: &State,
+    client: &Client,
+    name: &CollectionName,
+    same: &Same,
+) -> Result<()> {
+    if !session.is_moved {
+        return Ok(());
+    }
+    folder.update_state(|state| {
+        state.address = Some(client.address().to_owned());
+        if session.reached.is_some() {
+            state.reached.clone_from(&session.reached);
+        }
+    })?;
+    match same.is_yes() {
+        true => Ok(()),
+        false => {
+            mark_again(
+                session,
+                folder,
+                client,
+                name,
+                Marks::read(folder, state, name)?,
+            )
+            .await
+        }
+    }
+}
+
+/// Records what identifies the collection from now on. The user vouches for it.
+async fn mark_again(
+    session: &Session,
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    mut marks: Marks,
+) -> Result<()> {
+    let policy = session.context().policy;
+    let look = async || match client.collection(name).await? {
+        Collection::Found(found) => Incarnation::of(client, name, &found).await,
+        _ => Ok(Incarnation { shards: Vec::new() }),
+    };
+    let now = policy.run("check the collection", look).await?;
+    marks.shards = now.shards;
+    marks.witnesses.clear();
+    marks.save(folder)
+}
+
+/// The error for a job that cannot continue with the current collection.
+pub(crate) fn refused(state: &State, why: &str) -> Error {
+    Error::new(
+        Kind::Mismatch,
+        format!("job {} cannot continue: {why}", state.job),
+    )
+    .with_kept("the job is unchanged")
+}

@@ -1,0 +1,75 @@
+//! Finds the unfinished restores and copies that write to a collection. Only jobs of this state directory are known.
+
+use crate::commands::live::identity::{Marks, Same, ask};
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::job::{JobId, JobKind};
+use crate::journal::State;
+use crate::model::CollectionName;
+use crate::weaviate::Client;
+
+/// The unfinished jobs that write to this collection, oldest first, without the job `own`.
+pub(crate) async fn unfinished_writers(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    own: Option<&JobId>,
+) -> Result<Vec<State>> {
+    let jobs = session.state.jobs()?.into_iter();
+    let mut writers = Vec::new();
+    for state in jobs.filter_map(|listed| listed.state.ok()) {
+        let job = &state.spec.identity;
+        if !state.is_done
+            && own != Some(&state.job)
+            && matches!(job.kind, JobKind::Restore | JobKind::Copy)
+            && !job.is_repair()
+            && job.targets().any(|target| target == name.as_str())
+            && writes_to(session, &state, client, name).await?
+        {
+            writers.push(state);
+        }
+    }
+    Ok(writers)
+}
+
+/// Warns that a collection that is about to be read may be half filled.
+pub(crate) async fn warn_of_unfinished_writers(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<()> {
+    for State { job, spec, .. } in unfinished_writers(session, client, name, None).await? {
+        let source = spec.identity.source;
+        session.warn(&format!(
+            "`{name}` may be incomplete: job {job} is unfinished and fills it from `{source}`"
+        ));
+    }
+    Ok(())
+}
+
+/// True if the target of this name is the collection at this server, under the job's address or another one.
+async fn writes_to(
+    session: &Session,
+    state: &State,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<bool> {
+    let is_same_address = state.address.as_deref() == Some(client.address());
+    let key = Marks::key(&state.spec.identity, name);
+    let text = session.state.identity_of(&state.job, key.as_deref());
+    // A damaged job must not stop others; it reports the damage when it is resumed.
+    let Ok(Some(marks)) = text.and_then(|text| text.as_deref().map(Marks::parse).transpose())
+    else {
+        return Ok(is_same_address);
+    };
+    // The job has written everything to this collection.
+    if marks.left.is_some() {
+        return Ok(false);
+    }
+    let same = ask(&session.context().policy, client, name, &marks).await?;
+    Ok(match same {
+        Same::Yes(_) => true,
+        Same::No(_) => false,
+        Same::Unknown(_) => is_same_address,
+    })
+}

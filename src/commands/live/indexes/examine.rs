@@ -1,0 +1,317 @@
+//! Finds the objects of a page that an index lacks.
+//!
+//! Most indexes answer for a whole page at once, to a search with any vector among the ids of the page. Only the objects
+//! that this does not show are read: they may be absent, or have no such vector. The other indexes need each object's
+//! own value.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::commands::listing::pages::Pages;
+use crate::commands::live::indexes::{Findings, IndexCheck, Miss, PAGE, for_each};
+use crate::error::{Reaction, Result};
+use crate::job::Bounds;
+use crate::model::{Key, ObjectId};
+use crate::pipe::{Budget, Page, Suspicion};
+use crate::weaviate::{
+    Client, CollectionSource, Embedding, Index, Points, ReadPlan, VectorIndex, Wanted,
+};
+
+const READ: Budget = Budget::of(PAGE as u32, 4 << 20);
+/// The number of objects that are read by their ids at once.
+const BY_ID: usize = 32;
+/// A range is read as long as it has at most this many objects for each wanted one.
+const MAX_DENSITY: usize = 8;
+
+/// True if one search shows which objects of a page the index has.
+fn answers_for_pages(index: &VectorIndex) -> bool {
+    index
+        .looks_up_below
+        .is_some_and(|cutoff| cutoff > PAGE as u64)
+}
+
+fn pages(keys: &[Key]) -> Vec<&[Key]> {
+    let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
+    tenants
+        .flat_map(|of_tenant| of_tenant.chunks(PAGE))
+        .collect()
+}
+
+/// The objects that can be searched by their value for this index.
+fn having<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embedding)> {
+    let values = objects
+        .iter()
+        .filter_map(|it| Some((it, it.values.get(index)?)));
+    values.filter(|(_, value)| value.is_finite()).collect()
+}
+
+/// The misses for those of these objects that are among `keys`, which must be sorted.
+fn misses_of(objects: &[Points], index: &Index, keys: &[Key], is_cut_off: bool) -> Vec<Miss> {
+    let missed = objects
+        .iter()
+        .filter(|it| keys.binary_search(&it.key).is_ok());
+    let miss = |it: &Points| Miss {
+        key: it.key.clone(),
+        index: index.clone(),
+        is_cut_off,
+        updated: it.updated,
+    };
+    missed.map(miss).collect()
+}
+
+impl IndexCheck<'_> {
+    /// Adds what is wrong with these objects, which must be sorted.
+    pub(super) async fn examine(
+        &self,
+        keys: &[Key],
+        are_suspects: bool,
+        found: &mut Findings,
+    ) -> Result<()> {
+        let expires = self.definition.has_ttl()?;
+        for page in pages(keys) {
+            let (mut stored, before) =
+                (self.read(self.not_shown(page).await?)?, found.misses.len());
+            while let Some(objects) = stored.next().await? {
+                let mut misses = BTreeSet::new();
+                for node in self.client.searchers(&self.name) {
+                    misses.extend(self.misses_at(node, &objects, expires).await?);
+                }
+                found.misses.extend(misses);
+            }
+            if found.misses.len() > before {
+                found.around.extend_from_slice(page);
+            }
+            if expires {
+                continue;
+            }
+            let mut suspects = if are_suspects {
+                page.iter().cloned().collect()
+            } else {
+                Box::pin(self.outside_of_small_graphs(page)).await?
+            };
+            for key in found.misses[before..]
+                .iter()
+                .map(|it| &it.key)
+                .chain(&stored.absent)
+            {
+                suspects.remove(key);
+            }
+            found
+                .misses
+                .extend(Box::pin(self.cut_off(suspects, &self.exact_graphs())).await?);
+            found.absent.append(&mut stored.absent);
+        }
+        Ok(())
+    }
+
+    /// The objects of a page that searches with known vectors do not show to be in every index.
+    async fn not_shown(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
+        let probe = |it: &VectorIndex| {
+            let index = Index::Vector(it.name.clone());
+            let (tenant, probe) = self.probes.lock().get(&index)?.clone();
+            (tenant == page[0].tenant).then_some((index, probe))
+        };
+        let probes: Option<Vec<_>> = self.indexes.vectors.iter().map(probe).collect();
+        let Some(mut probes) = probes.filter(|_| self.indexes.geo.is_empty()) else {
+            return Ok(page.iter().cloned().collect());
+        };
+        if probes.is_empty() {
+            probes.push((Index::Ids, Embedding::default()));
+        }
+        let mut open = BTreeSet::new();
+        for node in self.client.searchers(&self.name) {
+            for (index, probe) in &probes {
+                open.extend(self.lacked(node, (index, probe), page.to_vec()).await?);
+            }
+        }
+        Ok(open)
+    }
+
+    /// What the indexes of one node lack of these objects of one tenant.
+    async fn misses_at(
+        &self,
+        node: &Client,
+        objects: &[Points],
+        expires: bool,
+    ) -> Result<Vec<Miss>> {
+        let (mut lacked, no_value) = (Vec::new(), Embedding::default());
+        let mut not_by_id: BTreeSet<Key> = objects.iter().map(|it| it.key.clone()).collect();
+        for vector in &self.indexes.vectors {
+            let index = Index::Vector(vector.name.clone());
+            let values = having(objects, &index);
+            let keys = match values.first() {
+                Some((first, probe)) if answers_for_pages(vector) => {
+                    let known = (first.key.tenant.clone(), (*probe).clone());
+                    self.probes.lock().insert(index.clone(), known);
+                    let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
+                    not_by_id.retain(|key| keys.binary_search(key).is_err());
+                    self.lacked(node, (&index, probe), keys).await?
+                }
+                _ => {
+                    let trusts_ids = vector.looks_up_below.is_some();
+                    self.not_found_alone(node, &index, objects, trusts_ids)
+                        .await?
+                }
+            };
+            lacked.push((index, keys));
+        }
+        for property in &self.indexes.geo {
+            let index = Index::Geo(property.clone());
+            let keys = self.not_found_alone(node, &index, objects, false).await?;
+            lacked.push((index, keys));
+        }
+        if expires {
+            not_by_id = lacked.iter().flat_map(|it| it.1.clone()).collect();
+        }
+        let hidden = self.lacked(node, (&Index::Ids, &no_value), Vec::from_iter(not_by_id));
+        let hidden = hidden.await?;
+        if expires {
+            // Every search leaves out an object that has expired.
+            for (_, keys) in &mut lacked {
+                keys.retain(|key| hidden.binary_search(key).is_err());
+            }
+        } else {
+            lacked.push((Index::Ids, hidden));
+        }
+        Ok(lacked
+            .iter()
+            .flat_map(|(index, keys)| misses_of(objects, index, keys, false))
+            .collect())
+    }
+
+    /// Those of these objects that a search for their own value does not find.
+    async fn not_found_alone(
+        &self,
+        node: &Client,
+        index: &Index,
+        objects: &[Points],
+        trusts_ids: bool,
+    ) -> Result<Vec<Key>> {
+        let values = having(objects, index);
+        let finds = for_each(&values, |(it, value)| {
+            self.finds(node, &it.key, (index, value), trusts_ids)
+        });
+        let finds = finds.await?;
+        let missed = values.iter().zip(finds).filter(|(_, is_found)| !is_found);
+        Ok(missed.map(|((it, _), _)| it.key.clone()).collect())
+    }
+
+    /// Those of these objects, which must be sorted, that a graph does not lead to. A healthy quantized one may have some.
+    pub async fn unreachable(&self, keys: &[Key]) -> Result<Vec<Key>> {
+        let graphs = self.indexes.vectors.iter().filter(|it| it.is_metric_graph);
+        let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
+        let mut found = BTreeSet::new();
+        for page in pages(keys) {
+            let misses = Box::pin(self.cut_off(page.iter().cloned().collect(), &graphs)).await?;
+            found.extend(misses.into_iter().map(|it| it.key));
+        }
+        Ok(Vec::from_iter(found))
+    }
+
+    /// Those of these objects of one tenant that one of these graphs does not lead to.
+    async fn cut_off(&self, mut keys: BTreeSet<Key>, graphs: &[Index]) -> Result<BTreeSet<Miss>> {
+        keys.retain(|_| !graphs.is_empty());
+        let (mut stored, mut misses) = (self.read(keys)?, BTreeSet::new());
+        while let Some(objects) = stored.next().await? {
+            for node in self.client.searchers(&self.name) {
+                for index in graphs {
+                    let keys = self.not_found_alone(node, index, &objects, false).await?;
+                    misses.extend(misses_of(&objects, index, &keys, true));
+                }
+            }
+        }
+        Ok(misses)
+    }
+
+    /// Reads these objects of one tenant.
+    fn read(&self, wanted: BTreeSet<Key>) -> Result<StoredObjects<'_>> {
+        let plan = ReadPlan::choose(&self.client, &self.definition, Wanted::Everything)?;
+        let tenants = Vec::from_iter(wanted.first().map(|key| key.tenant.clone()));
+        let source = CollectionSource::new(self.client.clone(), self.name.clone(), tenants, plan);
+        let source = Arc::new(source);
+        let before = |key: &Key| {
+            let id = ObjectId::from_u128(key.id.to_u128().checked_sub(1)?);
+            Some(Key::of(id).in_tenant(&key.tenant))
+        };
+        let (after, until) = (wanted.first().and_then(before), wanted.last().cloned());
+        let range = vec![Bounds::Keys { after, until }];
+        Ok(StoredObjects {
+            check: self,
+            range: Pages::of(&self.policy, "read objects", source.clone(), range, READ),
+            allowance: if wanted.len() > MAX_DENSITY {
+                wanted.len() * MAX_DENSITY
+            } else {
+                0
+            },
+            by_id: BY_ID,
+            source,
+            wanted,
+            absent: Vec::new(),
+        })
+    }
+}
+
+/// Chosen objects of one tenant, page by page: from their range if they are dense in it, and the rest by id.
+struct StoredObjects<'a> {
+    check: &'a IndexCheck<'a>,
+    source: Arc<CollectionSource>,
+    range: Pages<Arc<CollectionSource>>,
+    /// How many more objects of the range are worth reading.
+    allowance: usize,
+    /// How many objects are read by their ids at once. Each may be a request, and one failure spoils all.
+    by_id: usize,
+    wanted: BTreeSet<Key>,
+    absent: Vec<Key>,
+}
+
+impl StoredObjects<'_> {
+    /// The next objects, sorted.
+    async fn next(&mut self) -> Result<Option<Vec<Points>>> {
+        self.check.session.stop.check()?;
+        if self.wanted.is_empty() {
+            return Ok(None);
+        }
+        if self.allowance > 0
+            && let Some(page) = self.range.next().await?
+        {
+            self.allowance = self.allowance.saturating_sub(page.objects_read());
+            return self.take(&page).map(Some);
+        }
+        let mut keys: Vec<Key> = self.wanted.iter().take(self.by_id).cloned().collect();
+        let mut tries = self.check.policy.tries("read objects");
+        let mut suspicion = Suspicion::default();
+        let page = loop {
+            let error = match self.source.these(&keys).await {
+                Ok(page) => break page,
+                Err(error) => error,
+            };
+            if keys.len() > 1 && (error.is_transient() || error.reaction() == Reaction::TooLarge) {
+                self.by_id = keys.len() / 2;
+                keys.truncate(self.by_id);
+            } else if suspicion.grows_certain(&error) && error.reaction() == Reaction::Suspect {
+                self.skip(&keys[0]);
+                return Ok(Some(Vec::new()));
+            } else {
+                tries.pause(error).await?;
+            }
+        };
+        let objects = self.take(&page)?;
+        self.absent
+            .extend(keys.iter().filter_map(|key| self.wanted.take(key)));
+        Ok(Some(objects))
+    }
+
+    fn take(&mut self, page: &Page) -> Result<Vec<Points>> {
+        page.unreadable.iter().for_each(|it| self.skip(&it.key));
+        let mut objects = Points::of(&*page.objects, &self.check.indexes.geo)?;
+        objects.retain(|it| self.wanted.remove(&it.key));
+        Ok(objects)
+    }
+
+    fn skip(&mut self, key: &Key) {
+        if self.wanted.remove(key) {
+            self.check
+                .note("objects that the server cannot return were not searched for".to_owned());
+        }
+    }
+}

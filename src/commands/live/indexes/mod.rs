@@ -1,0 +1,291 @@
+//! Finds the stored objects of a live collection that no search finds, and mends them.
+//!
+//! A job calls this for what it has written, and `col check` for everything. Keys are handled in portions, so memory
+//! does not depend on their number. Every request is retried on its own.
+
+mod examine;
+mod graph;
+mod interrupted;
+mod queue;
+mod searches;
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::session::Session;
+use crate::error::{Error, Result};
+use crate::event::Event;
+use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
+use crate::retry::Policy;
+use crate::sync::Mutex;
+use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
+pub(crate) use interrupted::{has_nudges, mender_of, put_back, warn_of_holes};
+
+/// The maximum number of ids in one search.
+const PAGE: usize = 1_000;
+/// The server's default limit for the results of a search.
+const MAX_RESULTS: usize = 10_000;
+/// The number of keys that are sorted into pages together.
+const SORTED: usize = 4 * PAGE;
+/// A portion ends once it has this many findings.
+const PORTION: usize = 10_000;
+/// The number of small requests at the same time.
+const AT_ONCE: usize = 8;
+/// How often an object is mended before it is reported.
+pub(crate) const MAX_MENDS: usize = 3;
+/// How often all objects are checked if each time some are mended.
+pub(crate) const MAX_ROUNDS: usize = 8;
+/// The finding if even the last of these rounds has mended some.
+pub(crate) const UNSTABLE: &str =
+    "searches miss other objects after each repair; copy the collection to a new name";
+
+/// A stored object that an index lacks.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Miss {
+    pub key: Key,
+    pub index: Index,
+    /// True if the index has the object, and its graph does not lead to it.
+    pub is_cut_off: bool,
+    /// The update time of the object, in Unix milliseconds by the server's clock.
+    updated: i64,
+}
+
+/// The objects of these misses, sorted, each once.
+pub(crate) fn keys_of(misses: &[Miss]) -> Vec<Key> {
+    Vec::from_iter(BTreeSet::from_iter(misses.iter().map(|it| it.key.clone())))
+}
+
+/// What is wrong with a portion of the objects.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    /// Not confirmed yet.
+    pub misses: Vec<Miss>,
+    /// The objects that are not stored.
+    pub absent: Vec<Key>,
+    /// All objects of the pages with a miss. They were probably written together.
+    pub around: Vec<Key>,
+}
+
+/// What a check could not show, one sentence each.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Gaps {
+    /// Limits of the method, of the key or of the addresses.
+    pub notes: BTreeSet<String>,
+    /// The server answers no searches for this key or over this protocol.
+    pub refusals: BTreeSet<String>,
+    /// Searches that fail, as they would for an application.
+    pub failures: BTreeSet<String>,
+}
+
+impl Gaps {
+    pub fn add(&mut self, other: Gaps) {
+        self.notes.extend(other.notes);
+        self.refusals.extend(other.refusals);
+        self.failures.extend(other.failures);
+    }
+}
+
+/// Checks the indexes of one collection. The tenants of all keys must be active.
+pub(crate) struct IndexCheck<'a> {
+    session: &'a Session,
+    policy: Policy,
+    client: Arc<Client>,
+    name: CollectionName,
+    definition: Definition,
+    indexes: Indexes,
+    /// The most results that a search may ask for.
+    limit: AtomicUsize,
+    /// For each index, a vector that fits it in the tenant that was examined last.
+    probes: Mutex<BTreeMap<Index, (Tenant, Embedding)>>,
+    /// What the small graphs of that tenant lead to.
+    reached: Mutex<Option<(Tenant, Vec<HashSet<ObjectId>>)>>,
+    /// The addresses that cannot search an index.
+    given_up: Mutex<BTreeSet<(String, Index)>>,
+    gaps: Mutex<Gaps>,
+    checked: AtomicU64,
+}
+
+impl<'a> IndexCheck<'a> {
+    /// `definition` is the one that the server has now.
+    pub fn new(session: &'a Session, client: Arc<Client>, definition: Definition) -> Result<Self> {
+        Ok(IndexCheck {
+            policy: session.context().policy.apart(),
+            name: definition.name()?,
+            indexes: Indexes::of(&definition)?,
+            limit: AtomicUsize::new(MAX_RESULTS),
+            reached: Mutex::default(),
+            probes: Mutex::default(),
+            given_up: Mutex::default(),
+            gaps: Mutex::default(),
+            checked: AtomicU64::new(0),
+            session,
+            client,
+            definition,
+        })
+    }
+
+    /// The number of keys that [`IndexCheck::next`] has taken.
+    pub fn checked(&self) -> u64 {
+        self.checked.load(Ordering::Relaxed)
+    }
+
+    pub fn gaps(&self) -> Gaps {
+        let mut gaps = self.gaps.lock().clone();
+        if self.checked() > 0 && self.has_unseen_replicas() {
+            let note = "the indexes of the replicas were not checked one by one; that needs the address of every node";
+            gaps.notes.insert(note.to_owned());
+        }
+        gaps
+    }
+
+    /// True if a replica may have holes that no search of this check can see.
+    pub fn has_unseen_replicas(&self) -> bool {
+        let nodes = self.client.searchers(&self.name).len() - 1;
+        let replication = self.client.replication(&self.name);
+        replication.is_some_and(|it| nodes < it.factor)
+    }
+
+    pub fn note(&self, sentence: String) {
+        self.gaps.lock().notes.insert(sentence);
+    }
+
+    fn say(&self, doing: &str) {
+        self.session.reporter.event(&Event::Stage { doing });
+    }
+
+    /// Examines the next keys, which may come in any order, until it has a portion of findings. `None` at their end.
+    pub async fn next(&self, keys: &mut impl KeyStream<Error = Error>) -> Result<Option<Findings>> {
+        let mut found = Findings::default();
+        while found.around.len().max(found.misses.len()) + found.absent.len() < PORTION {
+            let mut some = BTreeSet::new();
+            while some.len() < SORTED
+                && let Some((key, _)) = keys.next().await?
+            {
+                some.insert(key);
+            }
+            if some.is_empty() {
+                let is_clean = found.misses.is_empty() && found.absent.is_empty();
+                return Ok((!is_clean).then_some(found));
+            }
+            if self.checked.fetch_add(some.len() as u64, Ordering::Relaxed) == 0 {
+                self.say(&format!(
+                    "check that searches find the objects of `{}`",
+                    self.name
+                ));
+            }
+            self.examine(&Vec::from_iter(some), false, &mut found)
+                .await?;
+            let (objects, total) = (self.checked(), None);
+            self.session
+                .reporter
+                .event(&Event::Compared { objects, total });
+        }
+        Ok(Some(found))
+    }
+
+    /// Searches for these objects, which must be sorted, after the server has indexed what it had queued.
+    pub async fn look_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
+        let (mut found, tenants) = (Findings::default(), keys.iter().map(|it| it.tenant.clone()));
+        self.wait_for_queue(&tenants.collect()).await?;
+        Box::pin(self.examine(keys, true, &mut found)).await?;
+        found.misses.sort();
+        Ok(found.misses)
+    }
+
+    /// The misses that a second look shows for the same version of the object, sorted. Another program's batch is stored
+    /// before it is indexed; so an object counts only once it is older than `grace`, or has been watched for that long.
+    pub async fn confirm(&self, mut misses: Vec<Miss>, grace: Duration) -> Result<Vec<Miss>> {
+        let (began, mut confirmed) = (Instant::now(), Vec::new());
+        while !misses.is_empty() {
+            let mut old = i64::MAX;
+            let is_last = began.elapsed() >= grace;
+            if !is_last {
+                let now = self
+                    .policy
+                    .run("read the server's time", || self.client.server_time());
+                old = now.await?.unwrap_or(0) - grace.as_millis() as i64;
+            }
+            misses.sort();
+            let again = self.look_again(&keys_of(&misses)).await?.into_iter();
+            let is_sure = |it: &Miss| it.updated < old && misses.binary_search(it).is_ok();
+            let (sure, open): (Vec<Miss>, Vec<Miss>) = again.partition(is_sure);
+            confirmed.extend(sure);
+            misses = if is_last { Vec::new() } else { open };
+            if !misses.is_empty() {
+                self.pause(began.elapsed().min(grace.saturating_sub(began.elapsed())))
+                    .await?;
+            }
+        }
+        confirmed.sort();
+        confirmed.dedup();
+        Ok(confirmed)
+    }
+
+    /// Mends confirmed misses, and returns those that stay.
+    pub async fn mend(&self, mender: &Mender, mut misses: Vec<Miss>) -> Result<Vec<Miss>> {
+        for _ in 0..MAX_MENDS {
+            let keys = keys_of(&misses);
+            if self.index_again(mender, &keys).await? == 0 {
+                break;
+            }
+            misses = self.look_again(&keys).await?;
+        }
+        Ok(misses)
+    }
+
+    /// Has these objects indexed again, without a look at the result. Returns for how many that was possible.
+    pub async fn index_again(&self, mender: &Mender, keys: &[Key]) -> Result<usize> {
+        let mut done = 0;
+        if !keys.is_empty() {
+            self.say(&format!("index objects of `{}` again", self.name));
+        }
+        for some in keys.chunks(Mender::AT_ONCE) {
+            self.session.stop.check()?;
+            let stuck = self
+                .policy
+                .run("index objects again", || Box::pin(mender.mend(some)));
+            done += some.len() - stuck.await?.len();
+        }
+        Ok(done)
+    }
+
+    /// Finishes what interrupted writes have left of these objects.
+    pub async fn resolve(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
+        for some in keys.chunks(Mender::AT_ONCE) {
+            self.session.stop.check()?;
+            self.policy
+                .run("index objects again", || mender.resolve(some))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn pause(&self, time: Duration) -> Result<()> {
+        let pause = async {
+            tokio::time::sleep(time).await;
+            Ok(())
+        };
+        self.session.stop.cuts_short(pause).await
+    }
+}
+
+/// The results of a call for each item, in order. A few calls run at the same time.
+fn for_each<'i, T: 'i, R, F: Future<Output = Result<R>>>(
+    items: impl IntoIterator<Item = &'i T>,
+    call: impl Fn(&'i T) -> F,
+) -> Calls<F, R> {
+    use futures_util::{StreamExt, TryStreamExt, stream};
+    let calls: Vec<F> = items.into_iter().map(call).collect();
+    stream::iter(calls).buffered(AT_ONCE).try_collect()
+}
+
+type Calls<F, R> = futures_util::stream::TryCollect<
+    futures_util::stream::Buffered<futures_util::stream::Iter<std::vec::IntoIter<F>>>,
+    Vec<R>,
+>;

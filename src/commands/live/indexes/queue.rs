@@ -1,0 +1,249 @@
+//! Waits for the work that a server does after it has acknowledged the objects: its queue, quantizers, and its logs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use crate::commands::live::indexes::{IndexCheck, for_each};
+use crate::count::counted;
+use crate::error::{Error, Kind, Reaction, Result};
+use crate::model::Tenant;
+use crate::weaviate::ShardIndexes;
+
+/// The time between two lines of progress.
+const PROGRESS: Duration = Duration::from_secs(10);
+/// A queue of unknown length counts as stalled only after this many times the duration of the run so far.
+const BLIND_PATIENCE: u32 = 100;
+/// How often the training is requested. A shard that has just been loaded ignores the request.
+const TRAININGS: u32 = 3;
+
+/// The time until the next question: short at first, for a move that has blocked writes.
+fn interval(began: Instant) -> Duration {
+    (began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(2))
+}
+
+/// What is left of the vectors that some queues held at the start. Applications may keep a queue from ever being empty,
+/// but it is worked off in order, by at least as much as it shrinks.
+#[derive(Default)]
+struct Backlog(BTreeMap<(String, String), Queue>);
+
+#[derive(Clone, Copy)]
+struct Queue {
+    length: u64,
+    ours: u64,
+}
+
+impl Backlog {
+    fn left_after(&mut self, shards: Vec<ShardIndexes>) -> u64 {
+        let mut left = 0;
+        for shard in shards {
+            let length = shard.vector_queue_length;
+            let queue = self.0.entry((shard.node, shard.name));
+            let queue = queue.or_insert(Queue {
+                length,
+                ours: length,
+            });
+            let ours = queue
+                .ours
+                .saturating_sub(queue.length.saturating_sub(length));
+            *queue = Queue { length, ours };
+            left += ours;
+        }
+        left
+    }
+}
+
+impl IndexCheck<'_> {
+    /// The replicas of the shards of these tenants; `None` if the key may not see them.
+    async fn shards(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<Vec<ShardIndexes>>> {
+        let ask = || self.client.shard_indexes(&self.name);
+        let shards = self
+            .policy
+            .run("ask for the state of the indexes", ask)
+            .await?;
+        let is_wanted = |it: &ShardIndexes| {
+            tenants.contains(&Tenant::NONE) || tenants.contains(&Tenant::named(&it.name))
+        };
+        Ok(shards.map(|all| all.into_iter().filter(is_wanted).collect()))
+    }
+
+    /// For a key that may not see the length of a queue.
+    async fn is_indexing(&self) -> Result<bool> {
+        match self
+            .policy
+            .run("list shards", || self.client.is_indexing(&self.name))
+            .await
+        {
+            Err(error) if error.reaction() == Reaction::Forbidden => {
+                let note = "not checked whether the server still builds the index: the key lacks the permission read_nodes";
+                self.note(note.to_owned());
+                Ok(false)
+            }
+            answer => answer,
+        }
+    }
+
+    /// How many vectors of these tenants wait for their index: `None` if none do, and 0 if their number is unknown.
+    pub async fn queued(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
+        let Some(shards) = self.shards(tenants).await? else {
+            return Ok(self.is_indexing().await?.then_some(0));
+        };
+        let left = Backlog::default().left_after(shards);
+        Ok((left > 0).then_some(left))
+    }
+
+    /// Returns once the vectors that are queued now are in their indexes. Fails with [`Kind::Exhausted`] if a queue stalls.
+    pub async fn wait_for_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        if self.indexes.is_empty() || tenants.is_empty() {
+            return Ok(());
+        }
+        let (began, name, mut backlog) = (Instant::now(), &self.name, Backlog::default());
+        let worked = self.client.age();
+        let (mut before, mut moved, mut said) = (None, began, None::<Instant>);
+        loop {
+            let retries = self.policy.progress.retries();
+            let left = self.shards(tenants).await?.map(|it| backlog.left_after(it));
+            if self.policy.progress.retries() > retries {
+                // After a restart, a shard reports an empty queue until a request has loaded it.
+                self.load(tenants).await?;
+                backlog = Backlog::default();
+                continue;
+            }
+            if left == Some(0) || left.is_none() && !self.is_indexing().await? {
+                return Ok(());
+            }
+            if std::mem::replace(&mut before, left) != left {
+                moved = Instant::now();
+            }
+            let vectors = left.map_or("some vectors".to_owned(), |it| counted(it, "vector"));
+            if said.is_none_or(|at| at.elapsed() > PROGRESS) {
+                self.say(&format!(
+                    "wait until the server has indexed {vectors} of `{name}`"
+                ));
+                said = Some(Instant::now());
+            }
+            if self.is_overdue(moved)
+                && (left.is_some() || began.elapsed() > worked * BLIND_PATIENCE)
+            {
+                let message = format!(
+                    "the server does not finish the index of `{name}`: it still has {vectors} in its queue"
+                );
+                return Err(Error::new(Kind::Exhausted, message).with_hint(
+                    "look at the server's log and memory, or pass a longer --retry-for",
+                ));
+            }
+            self.pause(interval(began)).await?;
+        }
+    }
+
+    fn is_overdue(&self, since: Instant) -> bool {
+        self.policy
+            .patience
+            .is_some_and(|patience| since.elapsed() > patience)
+    }
+
+    async fn load(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let list = |tenant| {
+            self.policy.run("list objects", move || {
+                self.client.first_keys(&self.name, tenant, 1)
+            })
+        };
+        for_each(tenants, list).await.map(drop)
+    }
+
+    /// Makes what the indexes of these tenants have survive a crash of the server.
+    pub async fn flush(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        if self.indexes.is_empty() {
+            return Ok(());
+        }
+        let shards = self.definition.value()?["shardingConfig"]["actualCount"].as_u64();
+        let shards = shards.and_then(|it| u32::try_from(it).ok()).unwrap_or(1);
+        let flush = |tenant| {
+            let flush = move || Box::pin(self.client.flush(&self.name, tenant, shards));
+            self.policy.run("flush the indexes", flush)
+        };
+        if for_each(tenants, flush).await?.contains(&false) {
+            self.note(format!(
+                "the indexes were not flushed, which needs writable shards and the permission delete_data; if the server crashes before the next write, run `elysiactl col check {}`",
+                self.name
+            ));
+        }
+        Ok(())
+    }
+
+    pub fn needs_training(&self) -> bool {
+        self.indexes.vectors.iter().any(|it| it.needs_training)
+    }
+
+    /// Trains PQ and SQ. Without `ASYNC_INDEXING` only an update of the definition does that, and the shards refuse
+    /// writes until it has ended. True if it was requested.
+    pub async fn train(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let (name, began) = (&self.name, Instant::now());
+        if self
+            .shards(tenants)
+            .await?
+            .iter()
+            .flatten()
+            .any(|it| it.has_queue)
+        {
+            return Ok(false);
+        }
+        self.say(&format!("train the compression of `{name}`"));
+        let (definition, mut why) = (
+            self.definition.value()?,
+            "some shards have too few objects for it",
+        );
+        for _ in 0..TRAININGS {
+            self.wait_for_training(tenants).await?;
+            let update = || self.client.update(name, &definition);
+            match self.policy.run("train the compression", update).await {
+                Err(error) if error.reaction() == Reaction::Forbidden => {
+                    why = "the key may not update the definition";
+                    break;
+                }
+                updated => updated?,
+            }
+            match self.wait_for_training(tenants).await? {
+                Some(shards) if shards.iter().all(|it| it.compressed) => return Ok(true),
+                Some(_) => {
+                    self.pause(interval(began).max(self.policy.first_delay))
+                        .await?
+                }
+                None => {
+                    self.note("not checked whether the compression is trained: the key lacks the permission read_nodes".to_owned());
+                    return Ok(true);
+                }
+            }
+        }
+        self.note(format!("the compression is not trained, because {why}; a later update of the definition trains it"));
+        Ok(true)
+    }
+
+    async fn wait_for_training(
+        &self,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<Option<Vec<ShardIndexes>>> {
+        let (name, began) = (&self.name, Instant::now());
+        loop {
+            let shards = self.shards(tenants).await?;
+            let is_busy = match &shards {
+                Some(shards) => shards.iter().any(ShardIndexes::is_read_only),
+                None => self
+                    .client
+                    .read_only_shards(name)
+                    .await
+                    .is_ok_and(|it| !it.is_empty()),
+            };
+            if !is_busy {
+                return Ok(shards);
+            }
+            if self.is_overdue(began) {
+                let message = format!(
+                    "`{name}` is still read-only, probably because the server trains its compression"
+                );
+                return Err(Error::new(Kind::Exhausted, message)
+                    .with_hint("look at the server's log, or pass a longer --retry-for"));
+            }
+            self.pause(interval(began)).await?;
+        }
+    }
+}

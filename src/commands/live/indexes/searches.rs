@@ -1,0 +1,177 @@
+//! The two questions to an index: which objects of a page it has, and whether a search for one object's value finds it.
+//!
+//! An object counts as found where an answer proves nothing. The gaps of the check then say so.
+
+use std::collections::HashSet;
+use std::sync::atomic::Ordering;
+
+use crate::commands::live::indexes::{IndexCheck, PAGE};
+use crate::error::{Kind, Reaction, Result};
+use crate::model::{Key, ObjectId};
+use crate::weaviate::{Client, Embedding, Hit, Index, Query};
+
+/// The results of the first search for an object's own vector. It is almost always among them.
+const FEW: u32 = 10;
+/// A healthy graph may not lead to every object if this many have the same value.
+const CROWD: usize = 32;
+/// How often a search fails while the server is up before that is reported.
+const FAILURES: u32 = 8;
+
+impl IndexCheck<'_> {
+    pub(super) fn limit(&self) -> usize {
+        self.limit.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn query<'q>(
+        &'q self,
+        key: &'q Key,
+        (index, near): (&'q Index, &'q Embedding),
+    ) -> Query<'q> {
+        Query {
+            collection: &self.name,
+            tenant: &key.tenant,
+            index,
+            near,
+            among: &[],
+            limit: u32::MAX,
+            with_distances: false,
+        }
+    }
+
+    /// Those of these objects of one tenant that a search among their ids does not return. The order stays.
+    pub(super) async fn lacked(
+        &self,
+        node: &Client,
+        by: (&Index, &Embedding),
+        mut keys: Vec<Key>,
+    ) -> Result<Vec<Key>> {
+        let mut is_first = true;
+        while let Some(key) = keys.first() {
+            let (among, limit) = (&spellings(&keys, !is_first), keys.len() as u32);
+            let query = Query {
+                among,
+                limit,
+                ..self.query(key, by)
+            };
+            let Some(hits) = self.search(node, query).await? else {
+                return Ok(Vec::new());
+            };
+            let (found, before) = (
+                HashSet::<ObjectId>::from_iter(hits.iter().map(|it| it.id)),
+                keys.len(),
+            );
+            keys.retain(|key| !found.contains(&key.id));
+            if !std::mem::take(&mut is_first) && keys.len() == before {
+                break;
+            }
+        }
+        Ok(keys)
+    }
+
+    /// False if searches for the object's own value do not return it, although they have room for it. `trusts_ids` if a
+    /// search for one id asks the index.
+    pub(super) async fn finds(
+        &self,
+        node: &Client,
+        key: &Key,
+        by: (&Index, &Embedding),
+        trusts_ids: bool,
+    ) -> Result<bool> {
+        let is_vector = matches!(by.0, Index::Vector(_));
+        let without_it =
+            |hits: Option<Vec<Hit>>| hits.filter(|all| all.iter().all(|it| it.id != key.id));
+        let few = Query {
+            limit: FEW,
+            ..self.query(key, by)
+        };
+        if is_vector && without_it(self.search(node, few).await?).is_none() {
+            return Ok(true);
+        }
+        let many = Query {
+            limit: PAGE as u32,
+            with_distances: is_vector,
+            ..self.query(key, by)
+        };
+        let Some(others) = without_it(self.search(node, many).await?) else {
+            return Ok(true);
+        };
+        let mut own = 0.0;
+        if is_vector {
+            let among = &spellings(std::slice::from_ref(key), true);
+            match self
+                .search(
+                    node,
+                    Query {
+                        among,
+                        limit: 1,
+                        ..many
+                    },
+                )
+                .await?
+                .as_deref()
+            {
+                Some([]) => return Ok(false),
+                Some([hit, ..]) if !trusts_ids => own = hit.distance,
+                _ => return Ok(true),
+            }
+        }
+        let tolerance = 1e-6 * f32::max(own.abs(), 1.0);
+        let nearer = others.iter().filter(|it| it.distance <= own + tolerance);
+        let twins = nearer.clone().filter(|it| it.distance >= own - tolerance);
+        let is_hidden = twins.count() >= CROWD || nearer.count() >= self.limit().min(PAGE);
+        if is_hidden {
+            self.note(format!(
+                "searches by {} cannot tell for objects that many others are as near to",
+                by.0
+            ));
+        }
+        Ok(is_hidden)
+    }
+
+    /// `None` if this address cannot search the index.
+    pub(super) async fn search(&self, node: &Client, query: Query<'_>) -> Result<Option<Vec<Hit>>> {
+        let place = (node.address().to_owned(), query.index.clone());
+        let (mut tries, mut failures) = (self.policy.tries("search"), 0);
+        loop {
+            self.session.stop.check()?;
+            if self.given_up.lock().contains(&place) {
+                return Ok(None);
+            }
+            let limit = query.limit.min(self.limit() as u32);
+            let error = match Box::pin(self.client.hits_at(node, Query { limit, ..query })).await {
+                Ok(hits) => return Ok(hits),
+                Err(error) => error,
+            };
+            let is_forbidden = error.reaction() == Reaction::Forbidden;
+            if error.reaction() == Reaction::TooLarge && limit > 1 {
+                self.limit.fetch_min(limit as usize / 2, Ordering::Relaxed);
+            } else if error.is_unavailable() || error.kind() == Kind::Unauthorised && !is_forbidden
+            {
+                tries.pause(error).await?;
+            } else if !is_forbidden && failures < FAILURES {
+                failures += 1;
+                tries.pause(error.with_reaction(Reaction::Suspect)).await?;
+            } else if self.given_up.lock().insert(place.clone()) {
+                let mut gaps = self.gaps.lock();
+                if is_forbidden {
+                    gaps.refusals.insert(format!(
+                        "not checked whether searches find the objects: {error}"
+                    ));
+                } else {
+                    gaps.failures
+                        .insert(format!("searches by {} fail: {error}", query.index));
+                }
+            }
+        }
+    }
+}
+
+/// The index of ids keeps the spelling of an object's first write, which may be in upper case.
+fn spellings(keys: &[Key], with_upper_case: bool) -> Vec<String> {
+    let lower = keys.iter().map(|key| key.id.to_string());
+    let upper = lower
+        .clone()
+        .take_while(|_| with_upper_case)
+        .map(|it| it.to_uppercase());
+    lower.chain(upper).collect()
+}

@@ -1,0 +1,444 @@
+//! Connects to a server, finds a collection, and describes it.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::commands::live::identity::replicas;
+use crate::commands::session::Session;
+use crate::error::{Error, IoContext, Kind, Result};
+use crate::event::Plan;
+use crate::model::{CollectionName, Definition, PropertyType, Tenant, closest, selected_by};
+use crate::storage;
+use crate::weaviate::{
+    Capability, Client, Collection, Incarnation, Meta, NEWEST_TESTED, Role, Transport, referring,
+    version_numbers,
+};
+
+/// The time limit for a try that starts just before the time is up.
+const LAST_TRY: Duration = Duration::from_millis(500);
+
+/// A collection on a server with a supported version.
+#[derive(Clone)]
+pub(crate) struct LiveCollection {
+    pub version: String,
+    pub definition: Definition,
+    /// False if the collection is deleted and only an interrupted job knows its definition.
+    pub is_there: bool,
+}
+
+/// Checks the server's version and returns it. Refuses old versions and warns about untested ones.
+pub(crate) async fn version(session: &Session, client: &Client) -> Result<String> {
+    let meta = contact(session, client).await?;
+    check_version(session, client, &meta)?;
+    Ok(meta.version)
+}
+
+/// The first contact with a server. With `--wait-for-server`, waits until the server is ready.
+async fn contact(session: &Session, client: &Client) -> Result<Meta> {
+    let is_awaited = session.policy.wait_for_server.is_some();
+    let policy = session.first_contact();
+    let meeting = policy.run("reach the server", async || {
+        let meta = client.meta().await?;
+        if is_awaited {
+            client.check_ready().await?;
+        }
+        Ok(meta)
+    });
+    let met = in_time(session, client, meeting).await;
+    session.policy.progress.begin();
+    met.map_err(|error| match (error.kind(), session.look()) {
+        (Kind::Exhausted, Some(_)) => error.with_hint(
+            "start the server or check --url; --wait-for-server 5m waits until it is up",
+        ),
+        _ => error,
+    })
+}
+
+/// Limits the first contact in time for commands that change nothing: a server that does not answer counts as down.
+async fn in_time<T>(
+    session: &Session,
+    client: &Client,
+    contact: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let Some(look) = session.look() else {
+        return contact.await;
+    };
+    // The last try may start just before the time is up.
+    let most = look + LAST_TRY;
+    match tokio::time::timeout(most, contact).await {
+        Ok(brought) => brought,
+        Err(_) => Err(Error::new(
+            Kind::Exhausted,
+            format!(
+                "cannot reach Weaviate at {}: no answer within {}",
+                client.address(),
+                humantime::format_duration(most)
+            ),
+        )),
+    }
+}
+
+/// Like [`version`], for commands that move objects: also connects to gRPC. If that fails, warns and uses REST.
+pub(crate) async fn version_and_grpc(session: &Session, client: &Client) -> Result<String> {
+    let policy = session.first_contact();
+    let meta = contact(session, client).await?;
+    check_version(session, client, &meta)?;
+    if !Capability::CurrentApi.is_in(meta.version_numbers()) {
+        return without_grpc(client, &meta).map(|()| meta.version);
+    }
+    let limit = meta.grpc_max_message_size;
+    // If REST is good enough, does not retry gRPC.
+    let reached = match client.transport() {
+        Transport::Grpc => {
+            let reach = policy.run("reach gRPC", || client.reach_grpc(limit));
+            in_time(session, client, reach).await
+        }
+        _ => in_time(session, client, client.reach_grpc(limit)).await,
+    };
+    reached.or_else(|error| fall_back_to_rest(session, client, error))?;
+    Ok(meta.version)
+}
+
+/// Older servers have other messages over gRPC.
+fn without_grpc(client: &Client, meta: &Meta) -> Result<()> {
+    client.avoid_grpc();
+    match client.transport() {
+        Transport::Grpc => {
+            let (address, version) = (client.address(), &meta.version);
+            let what = format!("{address} runs Weaviate {version}, which is read only over REST");
+            Err(Error::new(Kind::Incompatible, what)
+                .with_hint("run the command without --transport"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Refuses to change anything on a server that is too old for it.
+pub(crate) fn check_writable(client: &Client, version: &str) -> Result<()> {
+    if version_numbers(version).is_none_or(|version| Capability::CurrentApi.is_in(version)) {
+        return Ok(());
+    }
+    let what = format!(
+        "{} runs Weaviate {version}, which is only read; the oldest version that can be changed is {}",
+        client.address(),
+        Capability::CurrentApi.first_release()
+    );
+    Err(Error::new(Kind::Incompatible, what)
+        .with_kept("nothing was changed")
+        .with_hint("upgrade the server, or copy its collections to a newer one"))
+}
+
+/// Checks that gRPC leads to the same server as REST. `tenant` must be active.
+pub(crate) async fn confirm_grpc(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    tenant: &Tenant,
+) -> Result<()> {
+    let policy = session.context().policy;
+    let confirmed = policy
+        .run("compare gRPC with REST", || {
+            client.confirm_grpc(name, tenant)
+        })
+        .await;
+    confirmed.or_else(|error| fall_back_to_rest(session, client, error))
+}
+
+/// Warns once if objects are counted by listing them, which is slow.
+pub(crate) fn warn_of_slow_counts(session: &Session, client: &Client) {
+    if client.has_news_of_listing() {
+        session.warn(&format!(
+            "{} offers neither GraphQL nor gRPC for counting; objects are counted by listing them, which is slower",
+            client.address()
+        ));
+    }
+}
+
+/// The protocol for writing objects, as far as it is known before the first write.
+pub(crate) fn protocol(client: &Client) -> &'static str {
+    match client.reaches_grpc() {
+        true => "gRPC",
+        false => "REST",
+    }
+}
+
+fn fall_back_to_rest(session: &Session, client: &Client, error: Error) -> Result<()> {
+    if client.transport() == Transport::Grpc {
+        return Err(error);
+    }
+    session.warn(&format!("{error}; using REST for objects"));
+    Ok(())
+}
+
+fn check_version(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
+    match meta.version_numbers() {
+        Some(version) if !Capability::Cursor.is_in(version) => Err(Error::new(
+            Kind::Incompatible,
+            format!(
+                "{} runs Weaviate {}; the oldest supported version is {}",
+                client.address(),
+                meta.version,
+                Capability::Cursor.first_release()
+            ),
+        )
+        .with_hint("upgrade the server")),
+        Some(version)
+            if !Capability::CurrentApi.is_in(version) && client.role() == Role::Target =>
+        {
+            check_writable(client, &meta.version)
+        }
+        Some(version) if version > NEWEST_TESTED => {
+            session.warn(&format!(
+                "{} runs Weaviate {}; the newest tested version is {}.{}",
+                client.address(),
+                meta.version,
+                NEWEST_TESTED.0,
+                NEWEST_TESTED.1
+            ));
+            Ok(())
+        }
+        Some(_) => Ok(()),
+        None => Err(Error::new(
+            Kind::Incompatible,
+            format!(
+                "{} reports an unknown version: `{}`",
+                client.address(),
+                meta.version
+            ),
+        )),
+    }
+}
+
+/// Finds a collection that must exist, for commands that move objects: also connects to gRPC.
+pub(crate) async fn find_to_move(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<LiveCollection> {
+    let version = version_and_grpc(session, client).await?;
+    look_for(session, client, name, version).await
+}
+
+/// Finds a collection that must exist.
+pub(crate) async fn find(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<LiveCollection> {
+    let version = version(session, client).await?;
+    look_for(session, client, name, version).await
+}
+
+/// Refuses an alias and names the real collection.
+pub(crate) async fn look_for(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    version: String,
+) -> Result<LiveCollection> {
+    let policy = session.context().policy;
+    match policy
+        .run("find the collection", || client.collection(name))
+        .await?
+    {
+        Collection::Found(definition) => Ok(LiveCollection {
+            definition: if Capability::CurrentApi.is_in(version_numbers(&version)) {
+                definition
+            } else {
+                definition.translated()?.0
+            },
+            version,
+            is_there: true,
+        }),
+        Collection::Alias(real) => Err(Error::new(
+            Kind::Usage,
+            format!("`{name}` is an alias of collection `{real}`"),
+        )
+        .with_hint(format!("use the name of the collection: `{real}`"))),
+        Collection::Missing => Err(missing(session, client, name).await),
+    }
+}
+
+/// The error for a missing collection, with the most similar name.
+async fn missing(session: &Session, client: &Client, name: &CollectionName) -> Error {
+    let policy = session.context().policy;
+    // If the list cannot be read, the error has no suggestion.
+    let there = policy
+        .run("list collections", || client.collections())
+        .await
+        .unwrap_or_default();
+    let names: Vec<CollectionName> = there.iter().flat_map(Definition::name).collect();
+    let message = format!("there is no collection `{name}` at {}", client.address());
+    Error::new(Kind::NotFound, message).with_hint(hint_for(name.as_str(), &names))
+}
+
+/// The hint for a name that is not among `names`.
+pub fn hint_for(name: &str, names: &[CollectionName]) -> String {
+    match closest(name, names.iter().map(CollectionName::as_str)) {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None => "run `elysiactl col ls` for a list of collections".to_owned(),
+    }
+}
+
+/// Waits until all shards of the collection are available, with a warning, and returns what identifies them.
+pub(crate) async fn incarnation(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    definition: &Definition,
+) -> Result<Incarnation> {
+    let policy = session.context().policy;
+    let mut tries = policy.tries("check the collection");
+    let mut is_said = false;
+    loop {
+        let look = async {
+            let seen = Incarnation::of(client, name, definition).await?;
+            client.check_node_urls(name).await.map(|()| seen)
+        };
+        match look.await {
+            Ok(seen) => {
+                replicas::tell(session, client);
+                return Ok(seen);
+            }
+            Err(error) => {
+                if error.is_transient() && !is_said {
+                    warn_waiting(session, &error);
+                    is_said = true;
+                }
+                tries.pause(error).await?;
+            }
+        }
+    }
+}
+
+pub(crate) fn warn_waiting(session: &Session, error: &Error) {
+    let most = session.policy.patience.map(|patience| {
+        let seconds = Duration::from_secs(patience.as_secs().max(1));
+        format!(", at most {}", humantime::format_duration(seconds))
+    });
+    let most = most.unwrap_or_default();
+    session.warn(&format!("{error}; waiting for it{most} (--retry-for)"));
+}
+
+/// The tenants among `names` that match the patterns. Refuses a pattern without a match.
+pub(crate) fn matching<'a>(
+    patterns: &[String],
+    names: impl Iterator<Item = &'a str> + Clone,
+    collection: &str,
+) -> Result<BTreeSet<String>> {
+    let mut chosen = BTreeSet::new();
+    for pattern in patterns {
+        let matching = selected_by(pattern, names.clone());
+        if matching.is_empty() {
+            return Err(Error::new(
+                Kind::NotFound,
+                format!("collection `{collection}` has no tenant `{pattern}`"),
+            ));
+        }
+        chosen.extend(matching.into_iter().map(str::to_owned));
+    }
+    Ok(chosen)
+}
+
+/// Adds the main figures of a definition to a plan.
+pub(crate) fn describe_definition(plan: &mut Plan, definition: &Definition) {
+    if let Ok(properties) = definition.properties() {
+        plan.number("properties", properties.len() as u64);
+    }
+    if let Ok(vectors) = definition.vectors() {
+        // Without named vectors, the server adds an unnamed one to a definition that does not mention it.
+        let legacy = u64::from(vectors.has_legacy || vectors.named.is_empty());
+        plan.number("vectors", legacy + vectors.named.len() as u64);
+    }
+    if let Ok(references) = definition.references()
+        && !references.is_empty()
+    {
+        let targets = references.iter().flat_map(PropertyType::targets);
+        let targets: BTreeSet<&str> = targets.map(CollectionName::as_str).collect();
+        let targets: Vec<&str> = targets.into_iter().collect();
+        let words = targets.join(", ");
+        plan.typed("refers to", words, targets);
+    }
+    let factor = definition
+        .value()
+        .ok()
+        .and_then(|value| value.pointer("/replicationConfig/factor")?.as_u64());
+    if let Some(factor) = factor {
+        plan.number("replication factor", factor);
+    }
+}
+
+/// Adds other collections that refer to this one: their references will point to objects that no longer exist.
+pub(crate) async fn describe_referring(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    plan: &mut Plan,
+) -> Result<()> {
+    let policy = session.context().policy;
+    let listed = policy.run("list collections", || client.collections());
+    let referring = match listed.await {
+        Ok(collections) => referring(name, &collections)?,
+        Err(error) if error.kind() == Kind::Unauthorised => {
+            plan.words(
+                "referred to by",
+                "unknown: the key has no permission to list collections",
+            );
+            return Ok(());
+        }
+        Err(error) => return Err(error),
+    };
+    if !referring.is_empty() {
+        let words = format!(
+            "{}; these references will point to missing objects",
+            referring.join(", ")
+        );
+        plan.typed("referred to by", words, referring);
+    }
+    Ok(())
+}
+
+/// Resolves links in the existing part of a path, so that a destination has the same name before and after it is
+/// created.
+fn real(path: &Path) -> PathBuf {
+    match (path.canonicalize(), path.parent(), path.file_name()) {
+        (Ok(real), ..) => real,
+        (Err(_), Some(parent), Some(name)) => real(parent).join(name),
+        _ => path.to_owned(),
+    }
+}
+
+/// The absolute path, which does not depend on the folder in which a later run is started.
+pub(crate) fn absolute(path: &Path) -> Result<String> {
+    if storage::is_remote(path) {
+        return Ok(path.display().to_string());
+    }
+    let absolute =
+        std::path::absolute(path).doing(|| format!("cannot use `{}`", path.display()))?;
+    Ok(real(&absolute).display().to_string())
+}
+
+/// Sorts by absolute paths.
+pub(crate) fn sort_by_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result<()> {
+    for one in &*all {
+        absolute(path(one))?;
+    }
+    all.sort_by_cached_key(|one| absolute(path(one)).unwrap_or_default());
+    Ok(())
+}
+
+/// If no tenants are selected, the key must be allowed to see all tenants.
+pub(crate) async fn check_sees_all_tenants(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    chosen: &[String],
+) -> Result<()> {
+    if !chosen.is_empty() {
+        return Ok(());
+    }
+    let policy = session.context().policy;
+    let look = || client.check_sees_tenants(name);
+    policy.run("check the permissions of the key", look).await
+}

@@ -1,0 +1,308 @@
+//! Blocks writes to a collection while a job reads it.
+//!
+//! Every shard becomes read-only; with tenants, each tenant is one. The automatic creation and activation of tenants are
+//! switched off, because the server sets each shard ready that it loads. Shards that were read-only before are not touched.
+//! Each change is recorded before it is made, so that this run, the next one or `jobs cancel` can undo it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::commands::session::Session;
+use crate::error::{Error, Result};
+use crate::event::Event;
+use crate::job::JobKind;
+use crate::journal::{JobFolder, Note, Obligation, State};
+use crate::model::{CollectionName, Definition};
+use crate::retry::Policy;
+use crate::weaviate::{Client, Collection, ShardState, ShardStatus, automation, with_automation};
+
+/// In the job's state: the properties of each collection when its writes were blocked, as JSON.
+const PROPERTIES: Note<String> = Note::named("properties at block");
+
+/// How often shards are blocked without a delay. Each time may find tenants that were created in the meantime.
+const ROUNDS: usize = 5;
+/// A replicated write has two phases, and a replica that has accepted the first one carries out the second one even if it
+/// is read-only by then (1.40).
+const SECOND_PHASE: Duration = Duration::from_millis(250);
+
+/// A collection whose writes a job may block.
+pub(crate) struct WriteBlock<'a> {
+    pub session: &'a Session,
+    pub client: &'a Client,
+    pub folder: &'a JobFolder,
+    pub name: &'a CollectionName,
+}
+
+impl WriteBlock<'_> {
+    /// Blocks all writes. On return, no shard accepts any. Safe to repeat.
+    pub async fn block(&self, policy: &Policy) -> Result<()> {
+        let block = || self.block_all();
+        if policy.run("block writes", block).await? {
+            let mut all = self.properties_at_block()?;
+            let names = policy
+                .run("find the collection", || self.properties())
+                .await?;
+            all.insert(self.name.to_string(), names);
+            let text = serde_json::json!(all).to_string();
+            self.folder
+                .update_state(|state| PROPERTIES.set(state, &text))?;
+        }
+        if self.client.checks_replicas(self.name) && !self.client.is_blocked(self.name) {
+            tokio::time::sleep(SECOND_PHASE).await;
+            self.client.note_blocked(self.name);
+        }
+        Ok(())
+    }
+
+    /// True if it has changed something.
+    async fn block_all(&self) -> Result<bool> {
+        let mut on = match self.client.collection(self.name).await? {
+            Collection::Found(found) => Some((automation(&found)?, found)),
+            _ => None,
+        };
+        for round in 0..ROUNDS {
+            let ready = self.ready().await?;
+            let on = on.take().filter(|(on, _)| !on.is_empty());
+            if ready.is_empty() && on.is_none() {
+                return Ok(round > 0);
+            }
+            let flags = |on: &[String], value: bool| -> Vec<(String, bool)> {
+                on.iter().map(|flag| (flag.clone(), value)).collect()
+            };
+            let before = on.as_ref().map(|(on, _)| flags(on, true));
+            self.record(ready.clone(), before.unwrap_or_default())?;
+            if let Some((on, found)) = on {
+                let body = with_automation(&found, &flags(&on, false))?;
+                self.client.update(self.name, &body).await?;
+            }
+            self.client.set_shards(self.name, &ready, true).await?;
+        }
+        Err(Error::transient(format!(
+            "some shards of `{}` still accept writes",
+            self.name
+        )))
+    }
+
+    async fn properties(&self) -> Result<BTreeSet<String>> {
+        let Collection::Found(found) = self.client.collection(self.name).await? else {
+            return Ok(BTreeSet::new());
+        };
+        Ok(found.properties()?.into_iter().map(|it| it.name).collect())
+    }
+
+    fn properties_at_block(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
+        let text = PROPERTIES.of(&self.folder.state()?)?;
+        Ok(text
+            .and_then(|text| serde_json::from_str(&text).ok())
+            .unwrap_or_default())
+    }
+
+    /// Says what the block has broken, if anything. Call it right before the block ends. A refused write with a new
+    /// property still adds it to the definition, but a read-only shard creates no index for it (1.40).
+    pub async fn damage(&self) -> Result<Option<String>> {
+        let Some(before) = self.properties_at_block()?.remove(self.name.as_str()) else {
+            return Ok(None);
+        };
+        let now = self.properties().await?;
+        let new: Vec<String> = now
+            .difference(&before)
+            .map(|name| format!("`{name}`"))
+            .collect();
+        Ok((!new.is_empty()).then(|| {
+            format!(
+                "added to `{}` while it was blocked, and without an index: property {}; writes with it fail until you restart every node of the server",
+                self.name,
+                new.join(", ")
+            )
+        }))
+    }
+
+    /// Warns if somebody else has blocked shards, such as a killed job with another state directory.
+    pub async fn warn_of_other_block(&self, policy: &Policy) -> Result<()> {
+        let name = self.name;
+        let shards = policy
+            .run("check the shards", || self.client.shard_states(name))
+            .await?;
+        if shards.iter().any(|it| it.status == ShardStatus::ReadOnly) && !self.is_recorded()? {
+            self.session.warn(&format!("`{name}` already has read-only shards, and this job will not allow writes to them; another job may have blocked them"));
+        }
+        Ok(())
+    }
+
+    /// The shards that accept writes on some node.
+    pub async fn ready(&self) -> Result<Vec<String>> {
+        let shards = self.client.shard_states(self.name).await?.into_iter();
+        let ready = shards.filter(|shard| shard.status.accepts_writes());
+        let mut ready: BTreeSet<String> = ready.map(|shard| shard.name).collect();
+        if ready.is_empty() {
+            ready.extend(self.client.writable_on_other_nodes(self.name).await?);
+        }
+        Ok(ready.into_iter().collect())
+    }
+
+    /// True if this job has blocked the collection.
+    fn is_recorded(&self) -> Result<bool> {
+        let place = Some((self.client.address(), self.name.as_str()));
+        let is_it = |owed: &Obligation| is_block(owed) && owed.place() == place;
+        Ok(self.folder.obligations()?.iter().any(is_it))
+    }
+
+    /// Records a change, and before the first one tells the user how to undo it.
+    fn record(&self, shards: Vec<String>, flags: Vec<(String, bool)>) -> Result<()> {
+        if !self.is_recorded()? {
+            let (name, job) = (self.name, self.folder.id());
+            self.session.reporter.event(&Event::Note(&format!(
+                "writes to `{name}` are blocked now; if this run is killed, `elysiactl jobs cancel {job}` allows them again"
+            )));
+        }
+        self.folder.save_obligation(&Obligation::BlockedWrites {
+            url: self.client.address().to_owned(),
+            collection: self.name.to_string(),
+            shards,
+            flags,
+            stays: false,
+        })
+    }
+
+    /// Leaves the collection as it is after the job. Only `jobs cancel` allows writes again.
+    pub fn stay(&self) -> Result<()> {
+        if !self.is_recorded()? {
+            self.session.warn(&format!("`{}` refused writes before this job; whoever blocked them may allow them again at any time", self.name));
+        }
+        mark(self.folder, true)
+    }
+}
+
+/// The changes that may stay must be undone after all.
+pub(crate) fn must_end(folder: &JobFolder) -> Result<()> {
+    mark(folder, false)
+}
+
+/// The jobs of backups that have left this collection blocked for a clear.
+pub(crate) fn left_for_clear(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<Vec<JobFolder>> {
+    let place = Some((client.address(), name.as_str()));
+    let is_left = |owed: &Obligation| is_block(owed) && owed.may_stay() && owed.place() == place;
+    let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
+    let mut folders = Vec::new();
+    for listed in session.state.jobs()? {
+        let is_candidate = !listed.is_running && listed.state.as_ref().is_ok_and(is_backup);
+        if is_candidate
+            && session
+                .state
+                .obligations_of(&listed.id)?
+                .iter()
+                .any(is_left)
+        {
+            folders.push(session.state.open_job(&listed.id)?);
+        }
+    }
+    Ok(folders)
+}
+
+/// Moves the blocks that backups have left for a clear into its folder.
+pub(crate) fn take_over(folder: &JobFolder, left: &[JobFolder]) -> Result<()> {
+    for backup in left {
+        for owed in backup.obligations()?.iter().filter(|owed| is_block(owed)) {
+            folder.save_obligation(owed)?;
+            backup.discharge(owed)?;
+        }
+    }
+    must_end(folder)
+}
+
+/// Discharges blocks without a request, because their collection is deleted.
+pub(crate) fn forget(folder: &JobFolder) -> Result<()> {
+    for owed in folder.obligations()?.iter().filter(|owed| is_block(owed)) {
+        folder.discharge(owed)?;
+    }
+    Ok(())
+}
+
+/// The definition of a blocked collection with its settings from before.
+pub(crate) fn before(folder: &JobFolder, found: Definition) -> Result<Definition> {
+    let mut found = found;
+    for owed in folder.obligations()? {
+        if let Obligation::BlockedWrites { flags, .. } = owed
+            && !flags.is_empty()
+        {
+            found = Definition::parse(with_automation(&found, &flags)?.to_string())?;
+        }
+    }
+    Ok(found)
+}
+
+pub(crate) fn is_block(owed: &Obligation) -> bool {
+    matches!(owed, Obligation::BlockedWrites { .. })
+}
+
+fn mark(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
+    for owed in folder.obligations()? {
+        let mut marked = owed.clone();
+        if let Obligation::BlockedWrites { stays, .. } = &mut marked {
+            *stays = is_to_stay;
+        }
+        if marked != owed {
+            // One of the two is recorded at any time.
+            folder.save_obligation(&marked)?;
+            folder.discharge(&owed)?;
+        }
+    }
+    Ok(())
+}
+
+/// True if one of these shards refuses writes.
+pub(super) async fn are_any_blocked(
+    client: &Client,
+    name: &CollectionName,
+    shards: &[String],
+) -> Result<bool> {
+    match blocked_among(client, name, shards).await {
+        Ok(blocked) => Ok(!blocked.is_empty()),
+        Err(error) if error.is_transient() => Err(error),
+        // The collection may be deleted.
+        Err(_) => Ok(false),
+    }
+}
+
+async fn blocked_among(
+    client: &Client,
+    name: &CollectionName,
+    shards: &[String],
+) -> Result<Vec<String>> {
+    if shards.is_empty() {
+        return Ok(Vec::new());
+    }
+    let ours: BTreeSet<&String> = shards.iter().collect();
+    let is_blocked = |shard: &ShardState| {
+        let is_set = matches!(shard.status, ShardStatus::ReadOnly | ShardStatus::Mixed);
+        is_set && ours.contains(&shard.name)
+    };
+    let states = client.shard_states(name).await?.into_iter();
+    let blocked = states.filter(is_blocked).map(|shard| shard.name);
+    Ok(blocked.collect())
+}
+
+/// Allows writes to these shards again, and restores the settings. Changes nothing that is as it was: the key may not have
+/// been allowed to block them.
+pub(super) async fn unblock(
+    client: &Client,
+    (name, found): (&CollectionName, &Definition),
+    shards: &[String],
+    flags: &[(String, bool)],
+) -> Result<()> {
+    let blocked = blocked_among(client, name, shards).await?;
+    client.set_shards(name, &blocked, false).await?;
+    client.repair_disputed(name).await;
+    let is_on = automation(found)?;
+    match flags
+        .iter()
+        .all(|(flag, value)| is_on.contains(flag) == *value)
+    {
+        true => Ok(()),
+        false => client.update(name, &with_automation(found, flags)?).await,
+    }
+}

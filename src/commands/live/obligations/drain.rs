@@ -1,0 +1,126 @@
+//! Leaves a source blocked for a while after its alias was switched.
+//!
+//! A node resolves the alias once, when a write arrives. If the shard is on another node and read-only, it repeats the write
+//! by itself. If the source accepted writes again at once, such a write would be acknowledged and stored in the old
+//! collection (seen with three nodes of 1.40).
+
+use std::time::Duration;
+
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::event::Event;
+use crate::journal::{JobFolder, Note, Obligation};
+use crate::model::CollectionName;
+use crate::weaviate::{Capability, Client, ShardState, ShardStatus};
+
+/// In the job's state: how long to wait before writes are allowed again, in milliseconds.
+const PENDING: Note<u64> = Note::named("pending drain");
+/// In the job's state: why a source may have accepted writes during the wait; empty if none did.
+const DOUBT: Note<String> = Note::named("doubt about drain");
+
+/// How long a server may still work on a write that it has received. `may_wait` is true if the write can wait for another
+/// node or for a vectorizer.
+pub(crate) fn default_time(may_wait: bool, version: Option<(u32, u32)>) -> Duration {
+    match (may_wait, Capability::ShortWriteRetries.is_in(version)) {
+        (false, _) => Duration::from_millis(500),
+        // A node of 1.40 gives up after about 11 seconds, and one of 1.32 after a minute.
+        (true, true) => Duration::from_secs(15),
+        (true, false) => Duration::from_secs(65),
+    }
+}
+
+/// Makes this run, or whichever allows writes again, wait first. Call it before an alias is switched.
+pub(crate) fn require(folder: &JobFolder, time: Duration) -> Result<()> {
+    let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    folder.update_state(|state| {
+        PENDING.set(state, &millis);
+        DOUBT.set(state, &String::new());
+    })?;
+    Ok(())
+}
+
+/// Waits if that is required, once for all collections of the job. Then checks that they are still blocked.
+pub(crate) async fn wait(session: &Session, folder: &JobFolder, source: &Client) -> Result<()> {
+    let time = Duration::from_millis(PENDING.of(&folder.state()?)?.unwrap_or(0));
+    if time.is_zero() {
+        return Ok(());
+    }
+    if time >= Duration::from_secs(1) {
+        session.reporter.event(&Event::Note(&format!(
+            "the source stays blocked for another {} s, so that writes that were already on their way to it are refused (--drain)",
+            time.as_secs()
+        )));
+    }
+    tokio::time::sleep(time).await;
+    // A failed check must not leave the source blocked.
+    let failed = |error| {
+        Some(format!(
+            "the source could not be checked at the end of --drain: {error}"
+        ))
+    };
+    let doubt = find_lost_block(session, folder, source)
+        .await
+        .unwrap_or_else(failed);
+    if let Some(doubt) = &doubt {
+        session.warn(doubt);
+    }
+    let recorded = folder.update_state(|state| {
+        PENDING.set(state, &0);
+        DOUBT.set(state, &doubt.unwrap_or_default());
+    });
+    if let Err(error) = recorded {
+        // A full disk must not leave the source blocked.
+        session.warn(&format!("cannot record the end of the wait: {error}"));
+    }
+    Ok(())
+}
+
+/// Describes a shard that accepts writes, or that the job has blocked and that was deactivated since.
+async fn find_lost_block(
+    session: &Session,
+    folder: &JobFolder,
+    source: &Client,
+) -> Result<Option<String>> {
+    let policy = session.first_contact();
+    for owed in folder.obligations()? {
+        let Obligation::BlockedWrites {
+            collection, shards, ..
+        } = owed
+        else {
+            continue;
+        };
+        let name = CollectionName::parse(&collection)?;
+        let states = policy
+            .run("check the shards", || source.shard_states(&name))
+            .await?;
+        let is_lost = |shard: &&ShardState| {
+            shard.status.accepts_writes()
+                || shard.status != ShardStatus::ReadOnly && shards.contains(&shard.name)
+        };
+        if let Some(shard) = states.iter().find(is_lost) {
+            return Ok(Some(format!(
+                "shard `{}` of `{name}` was not blocked at the end of --drain, for example because the server was restarted, or because a full disk kept the job from recording that end",
+                shard.name
+            )));
+        }
+    }
+    Ok(None)
+}
+
+/// Why a source may have stored writes that were meant for the target; `None` if it was blocked for the whole wait.
+pub(crate) fn doubt(folder: &JobFolder) -> Result<Option<String>> {
+    Ok(DOUBT.of(&folder.state()?)?.filter(|why| !why.is_empty()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_drains_for_longer_than_its_nodes_repeat_a_write() {
+        assert!(default_time(true, Some((1, 40))).as_secs() > 11);
+        assert!(default_time(true, Some((1, 32))).as_secs() > 60);
+        assert!(default_time(true, None).as_secs() > 60);
+        assert!(default_time(false, Some((1, 32))).as_secs() < 1);
+    }
+}

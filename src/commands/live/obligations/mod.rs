@@ -1,0 +1,352 @@
+//! Undoes the temporary changes of a job on the server: activated tenants, blocked writes and changed automation flags.
+//!
+//! Changes are undone only in the collection in which they were made; callers check its identity first. If it is
+//! another collection, the obligations stay recorded.
+
+pub(crate) mod blocked_writes;
+pub(crate) mod definition;
+pub(crate) mod drain;
+mod tenants;
+
+pub(crate) use tenants::{activate, deactivate};
+
+use std::collections::BTreeSet;
+
+use crate::commands::live::identity::{
+    Doubt, Guard, Marks, Same, as_source, ask, is_home, is_vouched_at_home,
+};
+use crate::commands::session::Session;
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::JobKind;
+use crate::journal::{JobFolder, Obligation, State};
+use crate::model::CollectionName;
+use crate::weaviate::{Client, Collection, Role, with_automation};
+
+/// The obligations of a job at the server of `client`. Only a copy has two servers: it activates tenants of its source and
+/// blocks writes to it, and everything else concerns its target.
+pub(crate) fn owed_at(folder: &JobFolder, client: &Client) -> Result<Vec<Obligation>> {
+    let mut owed = folder.obligations()?;
+    if folder.state()?.spec.identity.kind == JobKind::Copy {
+        let is_source = client.role() == Role::Source;
+        owed.retain(|owed| concerns_source(owed) == is_source);
+    }
+    Ok(owed)
+}
+
+/// Like [`owed_at`], without those of the other collections of a group: each collection is identified separately.
+pub(crate) fn owed_in(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<Vec<Obligation>> {
+    let mut owed = owed_at(folder, client)?;
+    if folder.state()?.spec.identity.is_group() {
+        owed.retain(|owed| owed.place().is_some_and(|(_, of)| of == name.as_str()));
+    }
+    Ok(owed)
+}
+
+fn concerns_source(owed: &Obligation) -> bool {
+    matches!(
+        owed,
+        Obligation::WokenTenants { .. } | Obligation::BlockedWrites { .. }
+    )
+}
+
+/// Undoes the temporary changes of this job in a collection, except those that may stay. Safe to repeat.
+pub(crate) async fn settle(
+    session: &Session,
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<()> {
+    let policy = session.first_contact();
+    let owed = owed_in(folder, client, name)?.into_iter();
+    for owed in owed.filter(|owed| !owed.may_stay()) {
+        if blocked_writes::is_block(&owed) {
+            drain::wait(session, folder, client).await?;
+        }
+        let is_met = policy
+            .run("undo temporary changes", || undo(client, &owed))
+            .await?;
+        if let Some(note) = is_met {
+            discharge(session, folder, &owed, &note)?;
+        }
+    }
+    Ok(())
+}
+
+/// Forgets a change that was undone, and tells the user. Shards may have been blocked in several steps, and writes are
+/// allowed only when the last one is undone.
+fn discharge(session: &Session, folder: &JobFolder, owed: &Obligation, note: &str) -> Result<()> {
+    folder.discharge(owed)?;
+    let blocks_it =
+        |other: &Obligation| blocked_writes::is_block(other) && other.place() == owed.place();
+    if !blocks_it(owed) || !folder.obligations()?.iter().any(blocks_it) {
+        session.reporter.event(&Event::Note(note));
+    }
+    Ok(())
+}
+
+/// Allows writes again where a shard that this job has blocked is still read-only. That alone shows that it is the same
+/// collection: its objects may have changed too much to identify it.
+pub(crate) async fn release_blocks(
+    session: &Session,
+    folder: &JobFolder,
+    client: &Client,
+) -> Result<()> {
+    let mut owed = owed_at(folder, client)?;
+    owed.retain(|owed| !owed.may_stay());
+    release(session, folder, client, &owed).await
+}
+
+/// Releases the blocks among these changes. All are released before that is recorded, because the disk may be full.
+async fn release(
+    session: &Session,
+    folder: &JobFolder,
+    client: &Client,
+    changes: &[Obligation],
+) -> Result<()> {
+    let (policy, mut released) = (session.first_contact(), Vec::new());
+    for owed in changes {
+        let Obligation::BlockedWrites {
+            url,
+            collection,
+            shards,
+            ..
+        } = owed
+        else {
+            continue;
+        };
+        let name = CollectionName::parse(collection)?;
+        let look = || blocked_writes::are_any_blocked(client, &name, shards);
+        if url != client.address() || !policy.run("check the shards", look).await? {
+            continue;
+        }
+        if released.is_empty() {
+            drain::wait(session, folder, client).await?;
+        }
+        let undone = policy.run("allow writes", || undo(client, owed)).await?;
+        released.extend(undone.map(|note| (owed, note)));
+    }
+    for (owed, note) in released {
+        discharge(session, folder, owed, &note)
+            .map_err(|error| error.within("writes are allowed again, but that is not recorded"))?;
+    }
+    Ok(())
+}
+
+/// Like [`settle`], for a job that runs or has just finished: only if the collection is still the same. Otherwise the
+/// obligations stay recorded.
+pub(crate) async fn settle_if_same(
+    session: &Session,
+    folder: &JobFolder,
+    client: &Client,
+    guard: &Guard,
+) -> Result<()> {
+    release_blocks(session, folder, client).await?;
+    let name = guard.name();
+    if !owed_in(folder, client, name)?.iter().any(is_change) {
+        return Ok(());
+    }
+    let policy = session.first_contact();
+    let same = policy.run("check the collection", || guard.look());
+    match same.await? {
+        Same::Yes(_) => {}
+        // This run has just changed the collection, which has no objects to identify it by.
+        Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {}
+        same => {
+            let state = state_at(&folder.state()?, client)?;
+            return settle_by(session, (folder, &state), (client, name), &same).await;
+        }
+    }
+    settle(session, folder, client, name).await
+}
+
+/// The state of the job as the checks of this live end need it.
+fn state_at(state: &State, client: &Client) -> Result<State> {
+    match is_source_of_copy(state, client) {
+        true => as_source(state),
+        false => Ok(state.clone()),
+    }
+}
+
+fn is_source_of_copy(state: &State, client: &Client) -> bool {
+    state.spec.identity.kind == JobKind::Copy && client.role() == Role::Source
+}
+
+/// Like [`settle_if_same`], at the end of a run with this outcome. After a failure, a second error is only a warning. What
+/// could not be undone stays recorded for the next run or for `jobs cancel`.
+pub(crate) async fn settle_after<T>(
+    outcome: &Result<T>,
+    session: &Session,
+    (folder, client): (&JobFolder, &Client),
+    guard: &Guard,
+) -> Result<()> {
+    match (
+        settle_if_same(session, folder, client, guard).await,
+        outcome,
+    ) {
+        (Err(error), Err(_)) => {
+            session.warn(&format!("temporary changes could not be undone: {error}"));
+            Ok(())
+        }
+        (settled, _) => settled,
+    }
+}
+
+/// Undoes the temporary changes if `same` or the user says that this is the collection in which they were made. If the
+/// user says that the collection no longer exists, discharges them without any change.
+pub(crate) async fn settle_by(
+    session: &Session,
+    (folder, state): (&JobFolder, &State),
+    (client, name): (&Client, &CollectionName),
+    same: &Same,
+) -> Result<()> {
+    let is_home = is_home(state, client);
+    match same {
+        Same::Yes(_) => settle(session, folder, client, name).await,
+        same if is_vouched_at_home(session, state, client, same) => {
+            settle(session, folder, client, name).await
+        }
+        Same::No(why) if session.is_moved && is_home => {
+            session.warn(&format!(
+                "{why}: temporary changes are not undone, because of --moved"
+            ));
+            for owed in owed_in(folder, client, name)? {
+                folder.discharge(&owed)?;
+            }
+            Ok(())
+        }
+        same => {
+            let why = match same {
+                Same::No(why) => why.clone(),
+                Same::Unknown(doubt) => doubt.to_string(),
+                Same::Yes(_) => String::new(),
+            };
+            let error = cannot_undo(state, folder, &why);
+            Err(match &state.address {
+                Some(home) if !is_home => error.with_hint(format!("pass --url {home}")),
+                _ => error,
+            })
+        }
+    }
+}
+
+/// Undoes all temporary changes of a cancelled job, only in the collections in which they were made.
+pub(crate) async fn put_back(
+    session: &Session,
+    job: (&JobFolder, &State),
+    client: &Client,
+) -> Result<()> {
+    put_back_except(session, job, client, &[]).await
+}
+
+/// Like [`put_back`], without some collections. One that cannot be identified does not stop the others.
+pub(crate) async fn put_back_except(
+    session: &Session,
+    (folder, state): (&JobFolder, &State),
+    client: &Client,
+    except: &[&CollectionName],
+) -> Result<()> {
+    release(session, folder, client, &owed_at(folder, client)?).await?;
+    blocked_writes::must_end(folder)?;
+    let changed = changed_collections(&owed_at(folder, client)?)?;
+    let (at_end, mut outcome) = (state_at(state, client)?, Ok(()));
+    for name in changed.iter().filter(|name| !except.contains(name)) {
+        let marks = match is_source_of_copy(state, client) {
+            true => Marks::of_source(folder, name)?,
+            false => Marks::read(folder, state, name)?,
+        };
+        let same = ask(&session.first_contact(), client, name, &marks).await?;
+        outcome = outcome.and(settle_by(session, (folder, &at_end), (client, name), &same).await);
+    }
+    outcome
+}
+
+/// The collections with temporary changes.
+pub(crate) fn changed_collections(owed: &[Obligation]) -> Result<BTreeSet<CollectionName>> {
+    let changes = owed.iter().filter(|owed| is_change(owed));
+    let places = changes.filter_map(Obligation::place);
+    places
+        .map(|(_, name)| CollectionName::parse(name))
+        .collect()
+}
+
+fn is_change(owed: &Obligation) -> bool {
+    concerns_source(owed) && !owed.may_stay() || matches!(owed, Obligation::PinnedFlags { .. })
+}
+
+/// Undoes one change and describes it; `None` for obligations that are discharged elsewhere.
+async fn undo(client: &Client, owed: &Obligation) -> Result<Option<String>> {
+    match owed {
+        Obligation::WokenTenants {
+            collection,
+            tenants,
+            ..
+        } => {
+            let name = CollectionName::parse(collection)?;
+            let Collection::Found(_) = client.collection(&name).await? else {
+                return Ok(Some(format!(
+                    "collection `{name}` and its tenants no longer exist"
+                )));
+            };
+            let count = deactivate(client, &name, tenants).await?;
+            Ok(Some(format!(
+                "deactivated {} of `{name}` again",
+                counted(count as u64, "tenant")
+            )))
+        }
+        Obligation::PinnedFlags {
+            collection, flags, ..
+        } => {
+            let name = CollectionName::parse(collection)?;
+            let Collection::Found(found) = client.collection(&name).await? else {
+                return Ok(Some(format!(
+                    "collection `{name}` no longer exists; there are no settings to undo"
+                )));
+            };
+            client
+                .update(&name, &with_automation(&found, flags)?)
+                .await?;
+            Ok(Some(format!(
+                "the automatic tenant settings of `{name}` are restored"
+            )))
+        }
+        Obligation::BlockedWrites {
+            collection,
+            shards,
+            flags,
+            ..
+        } => {
+            let name = CollectionName::parse(collection)?;
+            let Collection::Found(found) = client.collection(&name).await? else {
+                return Ok(Some(format!(
+                    "collection `{name}` no longer exists; its writes were blocked"
+                )));
+            };
+            blocked_writes::unblock(client, (&name, &found), shards, flags).await?;
+            Ok(Some(format!("writes to `{name}` are allowed again")))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// The error for obligations that cannot be discharged because the collection cannot be identified.
+pub(crate) fn cannot_undo(state: &State, folder: &JobFolder, why: &str) -> Error {
+    let path = folder.path().join("obligations.json");
+    Error::new(
+        Kind::Mismatch,
+        format!(
+            "job {} cannot undo its temporary changes now: {why}",
+            state.job
+        ),
+    )
+    .with_kept(format!("the changes are listed in `{}`", path.display()))
+    .with_hint(format!(
+        "pass --moved if you know that it is the same collection; if it no longer exists, run `elysiactl jobs cancel {} --moved`",
+        state.job
+    ))
+}

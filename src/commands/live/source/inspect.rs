@@ -1,0 +1,265 @@
+//! Inspects the collection before anything is changed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::archive::tenants_hash;
+use crate::commands::listing::reconcile;
+use crate::commands::live::identity::{Marks, first_witnesses};
+use crate::commands::live::lookup;
+use crate::commands::live::lookup::LiveCollection;
+use crate::commands::live::source::Reads;
+use crate::commands::live::source::choice::{Choice, choose};
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
+use crate::journal::{Note, State};
+use crate::model::{CollectionName, Tenant};
+use crate::pipe::Selection;
+use crate::weaviate::{
+    Client, CollectionSource, Incarnation, ReadPlan, TenantState, TenantStatus, Wanted,
+};
+
+/// A hash of the names of the selected tenants.
+const SELECTED: Note<String> = Note::named("selected tenants");
+
+/// One for each witness at the start of a job.
+const WITNESSED_TENANTS: usize = 16;
+
+/// The state of the collection before the job.
+pub(crate) struct SourceState {
+    pub incarnation: Incarnation,
+    /// Every tenant of the collection.
+    pub tenants: Vec<TenantState>,
+    /// The tenants to read.
+    pub chosen: Vec<Tenant>,
+    /// The tenants to read that must be activated.
+    pub to_activate: BTreeSet<Tenant>,
+    /// Inactive tenants that are left out at the user's request.
+    pub skipped: Vec<String>,
+    /// Offloaded tenants, which cannot be read.
+    pub offloaded: Vec<String>,
+    /// The names that `--tenant` selects, whatever their states; `None` without it.
+    pub selected: Option<BTreeSet<String>>,
+    /// Some of the active tenants with objects.
+    pub filled: Vec<Tenant>,
+    /// The number of objects in active tenants.
+    pub count: u64,
+    /// The number of objects in each active tenant.
+    pub counts: Vec<(Tenant, u64)>,
+    /// The server's time, in Unix milliseconds.
+    pub server_time: Option<i64>,
+    /// How objects are read.
+    pub plan: ReadPlan,
+}
+
+impl SourceState {
+    pub async fn look(
+        session: &Session,
+        client: &Client,
+        found: &LiveCollection,
+        reads: Reads<'_>,
+        activated: &BTreeSet<String>,
+    ) -> Result<Self> {
+        let policy = session.context().policy;
+        let name = reads.collection;
+        let incarnation = lookup::incarnation(session, client, name, &found.definition).await?;
+        let tenants = match found.definition.has_tenants()? {
+            true => {
+                lookup::check_sees_all_tenants(session, client, name, reads.tenants).await?;
+                let mut tenants = policy.run("list tenants", || client.tenants(name)).await?;
+                for tenant in &mut tenants {
+                    // An earlier run has activated it; its original state is inactive.
+                    if tenant.status == TenantStatus::Hot && activated.contains(&tenant.name) {
+                        tenant.status = TenantStatus::Cold;
+                    }
+                }
+                tenants
+            }
+            false => Vec::new(),
+        };
+        let Choice {
+            chosen,
+            to_activate,
+            skipped,
+            offloaded,
+            selected,
+        } = choose(&tenants, found, reads)?;
+        if !to_activate.is_empty() {
+            lookup::check_writable(client, &found.version)?;
+        }
+        let mut active: Vec<Tenant> = chosen.difference(&to_activate).cloned().collect();
+        if let Some(ranges) = reads.within {
+            active.retain(|tenant| ranges.iter().any(|range| range.touches(tenant)));
+        }
+        let wanted = match reads.with_vectors {
+            true => Wanted::Everything,
+            false => Wanted::Properties,
+        };
+        // Before the counts, so that these include every older object.
+        let server_time = policy
+            .run("read the server's time", || client.server_time())
+            .await?;
+        let counts = policy
+            .run("count objects", || client.counts_of(name, &active))
+            .await?;
+        lookup::warn_of_slow_counts(session, client);
+        let filled = active.iter().zip(&counts).filter(|(_, count)| **count > 0);
+        let filled: Vec<Tenant> = filled
+            .map(|(tenant, _)| tenant.clone())
+            .take(WITNESSED_TENANTS)
+            .collect();
+        // With objects, the comparison shows whether gRPC leads to the same server.
+        if let Some(tenant) = filled.first().or(active.first()) {
+            lookup::confirm_grpc(session, client, name, tenant).await?;
+        }
+        Ok(SourceState {
+            incarnation,
+            tenants,
+            chosen: chosen.into_iter().collect(),
+            to_activate,
+            skipped,
+            filled,
+            offloaded,
+            selected,
+            count: counts.iter().sum(),
+            counts: active.into_iter().zip(counts).collect(),
+            server_time,
+            plan: ReadPlan::choose(client, &found.definition, wanted)?,
+        })
+    }
+
+    /// The tenants that are read without activation.
+    pub fn active(&self) -> impl Iterator<Item = &Tenant> {
+        let is_active = |tenant: &&Tenant| !self.to_activate.contains(*tenant);
+        self.chosen.iter().filter(is_active)
+    }
+
+    /// The number of objects that match the selection, in active tenants; `None` if everything is selected.
+    pub async fn count_selected(
+        &self,
+        session: &Session,
+        (client, name): (&Arc<Client>, &CollectionName),
+        selection: &Selection,
+    ) -> Result<Option<u64>> {
+        if !selection.selects_objects() {
+            return Ok(None);
+        }
+        let (client, name) = (client.clone(), name.clone());
+        let active = self.active().cloned().collect();
+        let source = CollectionSource::new(client, name, active, ReadPlan::PropertiesOverRest);
+        let source = source.counted(self.counts.iter().cloned());
+        let (policy, source) = (session.context().policy, source.only(selection.clone()));
+        let count = reconcile::count(&policy, &source, 0);
+        let (count, _) = session.stop.cuts_short(count).await?;
+        Ok(Some(count))
+    }
+
+    /// A source with the ids of some tenants that hold objects.
+    pub fn filled_source(&self, client: &Arc<Client>, name: &CollectionName) -> CollectionSource {
+        let tenants = self.filled.clone();
+        CollectionSource::new(
+            client.clone(),
+            name.clone(),
+            tenants,
+            ReadPlan::PropertiesOverRest,
+        )
+    }
+
+    /// What identifies the collection from now on.
+    pub async fn marks(
+        &self,
+        session: &Session,
+        name: &CollectionName,
+        client: &Arc<Client>,
+    ) -> Result<Marks> {
+        let mut marks = Marks::of_shards(self.incarnation.shards.clone());
+        if marks.need_witnesses() && !self.filled.is_empty() {
+            let policy = session.context().policy;
+            let source = self.filled_source(client, name);
+            marks.add(first_witnesses(&policy, &source).await?);
+        }
+        Ok(marks)
+    }
+
+    /// A hash of the names of the selected tenants; empty if all are.
+    pub fn tenants_hash(&self) -> String {
+        let names = self.selected.as_ref();
+        let hash = |names: &BTreeSet<String>| tenants_hash(names.iter().map(String::as_str));
+        names.map(hash).unwrap_or_default()
+    }
+
+    /// The archived tenants, and the number of all others.
+    pub fn archived_tenants(&self) -> (Vec<&TenantState>, u64) {
+        let is_selected = |state: &&TenantState| {
+            let selected = self.selected.as_ref();
+            selected.is_none_or(|names| names.contains(&state.name))
+        };
+        let archived: Vec<&TenantState> = self.tenants.iter().filter(is_selected).collect();
+        let others = self.tenants.len() - archived.len();
+        (archived, others as u64)
+    }
+
+    /// Records the selection, because a later run of the job must select the same tenants.
+    pub fn note_selection(&self, state: &mut State) {
+        if self.selected.is_some() {
+            SELECTED.set(state, &self.tenants_hash());
+        }
+    }
+
+    /// Refuses to continue a job whose patterns now select other tenants than those in the archive's header.
+    pub fn check_selection(&self, state: &State) -> Result<()> {
+        match SELECTED.of(state)? {
+            Some(then) if then != self.tenants_hash() => Err(Error::new(
+                Kind::Mismatch,
+                format!(
+                    "--tenant selects other tenants of `{}` than at the start of job {}",
+                    state.spec.identity.source, state.job
+                ),
+            )
+            .with_hint("pass --restart to start over with the new selection")),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Adds the aliases of a collection to a plan, if it has any. `fate` says what happens to them.
+pub(crate) async fn describe_aliases(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    fate: &str,
+    plan: &mut Plan,
+) -> Result<()> {
+    let policy = session.context().policy;
+    let (aliases, unlisted) = policy
+        .run("list aliases", || list_aliases(client, name))
+        .await?;
+    if let Some(why) = unlisted {
+        plan.words("aliases", format!("unknown: {why}"));
+    } else if !aliases.is_empty() {
+        plan.typed(
+            "aliases",
+            format!("{}: {fate}", aliases.join(", ")),
+            aliases,
+        );
+    }
+    Ok(())
+}
+
+/// The aliases of the collection, and the reason if some may be missing. Called again by its caller after an error.
+pub(crate) async fn list_aliases(
+    client: &Client,
+    name: &CollectionName,
+) -> Result<(Vec<String>, Option<String>)> {
+    match client.aliases(name).await {
+        Ok(aliases) => {
+            let sees_all = client.sees_aliases(name).await?;
+            let why = || format!("the key lacks the permission read_aliases for `{name}`");
+            Ok((aliases, (!sees_all).then(why)))
+        }
+        Err(error) if error.is_transient() => Err(error),
+        // The key may have no permission to list them.
+        Err(error) => Ok((Vec::new(), Some(error.to_string()))),
+    }
+}

@@ -1,0 +1,198 @@
+//! Writes to inactive tenants: activates a few, writes their objects, and deactivates them again.
+//!
+//! A batch may span hundreds of tenants. The inner sink gets one batch for each window of them, and the engine gets the
+//! sum of their receipts. The tenants of a window stay active while its batch is retried.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+
+use crate::commands::live::tenants::inactive::{InactiveTenants, TenantsInUse, divide};
+use crate::error::{Error, Kind, Result};
+use crate::job::Lane;
+use crate::model::{Key, Tenant};
+use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Sink};
+use crate::sync::Mutex;
+
+/// A sink whose inactive tenants are activated while they are written.
+pub(crate) struct ActivatingSink<K> {
+    sink: K,
+    /// The collections in which the tenant of an object must be active.
+    collections: Vec<Arc<InactiveTenants>>,
+    /// For each tenant, the number of objects that this run has not written.
+    unwritten: Mutex<HashMap<Tenant, u64>>,
+}
+
+pub(crate) struct WindowedBatch<B> {
+    lane: Lane,
+    /// The batch of the inner sink that is being written.
+    current: Option<B>,
+    in_use: Vec<TenantsInUse>,
+    /// The windows that are not written yet, with their objects.
+    windows: VecDeque<(Vec<Tenant>, Page)>,
+    /// The tenant that the next batch may continue.
+    last: Option<Tenant>,
+    to_deactivate: Vec<Tenant>,
+    /// The outcome and the progress of the finished windows.
+    applied: Option<Applied>,
+    done: usize,
+}
+
+impl<K: Sink> ActivatingSink<K> {
+    /// All sinks of a job must list collections in the same order, so that their lanes cannot block each other.
+    pub fn new(sink: K, mut collections: Vec<Arc<InactiveTenants>>) -> Self {
+        collections.retain(|inactive| !inactive.is_empty());
+        ActivatingSink {
+            sink,
+            collections,
+            unwritten: Mutex::default(),
+        }
+    }
+
+    /// With the number of objects in each tenant. A share of a partitioned job deactivates a tenant only after it has
+    /// written all of them, because until then another share may be writing to it.
+    pub fn expecting(self, counts: &[(Tenant, u64)]) -> Self {
+        self.unwritten.lock().extend(counts.iter().cloned());
+        self
+    }
+
+    /// The tenants of a written window that are no longer needed.
+    fn finished(&self, mut window: Vec<Tenant>, page: &Page, last: Option<&Tenant>) -> Vec<Tenant> {
+        let mut unwritten = self.unwritten.lock();
+        for key in &page.keys {
+            if let Some(count) = unwritten.get_mut(&key.tenant) {
+                *count = count.saturating_sub(1);
+            }
+        }
+        let is_share = self.collections.iter().any(|it| it.is_share());
+        window.retain(|it| unwritten.get(it) == Some(&0) || !is_share && Some(it) != last);
+        window
+    }
+}
+
+impl<K: Sink> Sink for ActivatingSink<K> {
+    type Batch = WindowedBatch<K::Batch>;
+    const NEEDS_INTENT: bool = K::NEEDS_INTENT;
+    const WORKERS: u32 = K::WORKERS;
+    const MAX_PAGE_OBJECTS: u32 = K::MAX_PAGE_OBJECTS;
+    const PAGES_PER_LANE: usize = K::PAGES_PER_LANE;
+
+    fn begin(&self, lane: &Lane) -> Self::Batch {
+        WindowedBatch {
+            lane: lane.clone(),
+            current: self.collections.is_empty().then(|| self.sink.begin(lane)),
+            in_use: Vec::new(),
+            windows: VecDeque::new(),
+            last: None,
+            to_deactivate: Vec::new(),
+            applied: None,
+            done: 0,
+        }
+    }
+
+    fn append(&self, batch: &mut Self::Batch, page: &Page) -> Result<Appetite> {
+        if let Some(whole) = &mut batch.current {
+            return self.sink.append(whole, page);
+        }
+        let unreadable = page.unreadable.iter().map(|reject| &reject.key);
+        let tenants = page.keys.iter().chain(unreadable).map(|key| &key.tenant);
+        let is_inactive = |tenant: &Tenant| self.collections.iter().any(|it| it.has(tenant));
+        for window in divide(tenants, is_inactive) {
+            let part = InTenants(window.clone()).of(page);
+            batch.windows.push_back((window, part));
+        }
+        batch.last = page.keys.last().map(|key| key.tenant.clone());
+        Ok(Appetite::Full)
+    }
+
+    async fn apply(&self, batch: &mut Self::Batch) -> Result<Applied> {
+        loop {
+            if let Some(current) = &mut batch.current {
+                let applied = self.sink.apply(current).await?;
+                batch.done += K::done(current) + 1;
+                batch.current = None;
+                batch.in_use.clear();
+                match &mut batch.applied {
+                    Some(sum) => add(sum, applied),
+                    None => batch.applied = Some(applied),
+                }
+                if let Some((window, page)) = batch.windows.pop_front() {
+                    batch.to_deactivate = self.finished(window, &page, batch.last.as_ref());
+                }
+            }
+            for inactive in &self.collections {
+                inactive.deactivate(&batch.to_deactivate).await?;
+            }
+            let Some((window, page)) = batch.windows.front() else {
+                let applied = batch.applied.take();
+                return applied.ok_or_else(|| Error::new(Kind::Failed, "a batch has no page"));
+            };
+            let mut in_use = Vec::new();
+            for inactive in &self.collections {
+                in_use.extend(Box::pin(inactive.activate(window)).await?);
+            }
+            let mut next = self.sink.begin(&batch.lane);
+            self.sink.append(&mut next, page)?;
+            (batch.current, batch.in_use) = (Some(next), in_use);
+        }
+    }
+
+    fn done(batch: &Self::Batch) -> usize {
+        batch.done + batch.current.as_ref().map_or(0, K::done)
+    }
+
+    fn barrier(&self) -> Result<()> {
+        self.sink.barrier()
+    }
+}
+
+/// Adds the outcome of a later window of the same batch.
+fn add(sum: &mut Applied, later: Applied) {
+    sum.rejects.extend(later.rejects);
+    sum.left.extend(later.left);
+    let (sum, later) = (&mut sum.receipt, later.receipt);
+    sum.count += later.count;
+    sum.bytes += later.bytes;
+    sum.accepted += later.accepted;
+    sum.rejected += later.rejected;
+    sum.conflicts.equal += later.conflicts.equal;
+    sum.conflicts.overwritten += later.conflicts.overwritten;
+    sum.conflicts.kept += later.conflicts.kept;
+    sum.tenants.extend(later.tenants);
+    sum.span = match (sum.span.take(), later.span) {
+        (Some((first, _)), Some((_, last))) => Some((first, last)),
+        (one, other) => one.or(other),
+    };
+}
+
+/// Shows the objects of these tenants, which are sorted.
+struct InTenants(Vec<Tenant>);
+
+impl InTenants {
+    fn has(&self, key: &Key) -> bool {
+        self.0.binary_search(&key.tenant).is_ok()
+    }
+
+    fn of(self, page: &Page) -> Page {
+        let unreadable = page.unreadable.iter();
+        Page {
+            keys: page
+                .keys
+                .iter()
+                .filter(|it| self.has(it))
+                .cloned()
+                .collect(),
+            unreadable: unreadable.filter(|it| self.has(&it.key)).cloned().collect(),
+            unselected: Vec::new(),
+            objects: Arc::new(Masked(page.objects.clone(), self)),
+            end: page.end.clone(),
+            bytes: page.bytes,
+            is_last: page.is_last,
+        }
+    }
+}
+
+impl Mask for InTenants {
+    fn shows(&self, _: usize, key: &Key) -> bool {
+        self.has(key)
+    }
+}

@@ -1,0 +1,92 @@
+//! Checks whether a server supports the settings of a definition.
+
+use crate::commands::receiver::Rules;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::model::{DataType, Definition, PropertyType};
+use crate::weaviate::{
+    Client, Collection, Fitted, Loss, fit_to, version_numbers, without_default_vectorizer,
+};
+
+/// Adapts the definition to a server of this version.
+pub(in crate::commands) fn to_server(wanted: &Definition, version: &str) -> Result<Fitted> {
+    // Servers without a version number were refused earlier.
+    let version = version_numbers(version).unwrap_or_default();
+    fit_to(&without_default_vectorizer(wanted)?, version)
+}
+
+/// The unsupported settings, as text.
+pub(in crate::commands) fn lacking(fitted: &Fitted) -> String {
+    let lacks: Vec<&str> = fitted.lacks.iter().map(|(_, what)| what.as_str()).collect();
+    lacks.join("; ")
+}
+
+/// Refuses a definition that the server does not support. With `--force-schema`, settings may be dropped, but not data.
+pub(in crate::commands) fn check_lacks(
+    session: &Session,
+    (client, version): (&Client, &str),
+    fitted: &Fitted,
+    (rules, with_vectors): (Rules, bool),
+) -> Result<()> {
+    let lacks = &fitted.lacks;
+    let loses_data = lacks.iter().any(|(loss, _)| *loss == Loss::Data) && with_vectors;
+    if lacks.is_empty() || (rules.force_schema && !loses_data) {
+        lacks
+            .iter()
+            .for_each(|(_, what)| session.warn(&format!("this server does not support {what}")));
+        return Ok(());
+    }
+    let hint = match loses_data {
+        true => "into a newer server, or leave the vectors out with --skip-vectors --force-schema",
+        false => {
+            "into a newer server, remove the setting with --schema-patch, or pass --force-schema to drop it"
+        }
+    };
+    Err(Error::new(
+        Kind::Incompatible,
+        format!(
+            "{} runs Weaviate {}, which does not support settings of {}: {}",
+            client.address(),
+            version,
+            rules.words.origin,
+            lacking(fitted)
+        ),
+    )
+    .with_kept("nothing was written")
+    .with_hint(format!("{} {hint}", rules.words.verb)))
+}
+
+/// A sentence about properties whose values no client can write back, because the server would hash them again.
+pub(in crate::commands) fn lost_blobs(definition: &Definition) -> Result<Option<String>> {
+    let hashes = definition.properties()?.into_iter().filter(has_blob_hash);
+    let names: Vec<String> = hashes.map(|it| format!("`{}`", it.name)).collect();
+    Ok((!names.is_empty()).then(|| {
+        format!(
+            "the server keeps only hashes of these blob properties, so they are empty: {}",
+            names.join(", ")
+        )
+    }))
+}
+
+fn has_blob_hash(property: &PropertyType) -> bool {
+    property.data_type == DataType::BlobHash || property.nested.iter().any(has_blob_hash)
+}
+
+/// Warns if a merge replaces objects by ones without vectors or references.
+pub(in crate::commands) fn warn_of_erased(
+    session: &Session,
+    there: &Collection,
+    (rules, with_vectors): (Rules, bool),
+) -> Result<()> {
+    let (Collection::Found(found), true) = (there, rules.replaces()) else {
+        return Ok(());
+    };
+    let name = found.name()?;
+    let loses_references = rules.skip_references && !found.references()?.is_empty();
+    for (is_lost, what) in [(!with_vectors, "vectors"), (loses_references, "references")] {
+        if is_lost {
+            session.warn(&format!("objects of `{name}` that are overwritten lose their {what}, because of --skip-{what}; --on-conflict skip keeps them"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,172 @@
+//! Finds the objects of the target that have the keys of a batch.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::receiver::Target;
+use crate::commands::receiver::contents::{Content, ContentHasher, Match};
+use crate::error::Result;
+use crate::format::Shape;
+use crate::job::{Bounds, Cursor, Lane};
+use crate::model::{CollectionName, Definition, Key, ObjectId};
+use crate::pipe::{Budget, Page, Source};
+use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted};
+
+/// The maximum size of a page of existing objects.
+const PAGE: Budget = Budget::of(2_000, 16 << 20);
+/// If the target has more objects than this in the range of a batch, compared to the batch, the objects are requested by
+/// their ids.
+const MAX_DENSITY: usize = 4;
+
+/// How existing objects are found and compared.
+pub(in crate::commands) struct ExistingObjects {
+    client: Arc<Client>,
+    inactive: Arc<InactiveTenants>,
+    pub(super) name: CollectionName,
+    /// How ids are read, and how objects are.
+    plans: (ReadPlan, ReadPlan),
+    /// The contents of the objects that are written.
+    ours: ContentHasher,
+    /// The contents of existing objects.
+    theirs: ContentHasher,
+}
+
+/// An object to write, and the existing one with its key.
+pub(super) struct Pair {
+    pub key: Key,
+    pub ours: Content,
+    pub theirs: Content,
+}
+
+impl ExistingObjects {
+    /// The objects of a target that has the definition `made`. `ours` hashes the objects to write.
+    pub fn of(
+        target: &Target<'_>,
+        made: &Definition,
+        mut ours: ContentHasher,
+        with_vectors: bool,
+    ) -> Result<Self> {
+        let client = &target.client;
+        let wanted = match with_vectors {
+            true => Wanted::Everything,
+            false => Wanted::Properties,
+        };
+        // References that the job does not write do not count.
+        ours.hidden.extend(made.reference_names()?);
+        ours.references = target.definition.reference_names()?;
+        Ok(ExistingObjects {
+            client: client.clone(),
+            inactive: target.inactive.clone(),
+            name: target.name.clone(),
+            plans: (
+                ReadPlan::choose(client, made, Wanted::Keys)?,
+                ReadPlan::choose(client, made, wanted)?,
+            ),
+            theirs: ContentHasher {
+                shape: Shape::of(made)?,
+                ..ours.clone()
+            },
+            ours,
+        })
+    }
+
+    /// The objects of a page that the target has without some of their references.
+    pub async fn lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
+        let tenants: Vec<_> = page.keys.iter().map(|key| key.tenant.clone()).collect();
+        let _in_use = Box::pin(self.inactive.activate(&tenants)).await?;
+        let mut pairs = self.pairs(std::slice::from_ref(page)).await?;
+        pairs.retain(|pair| pair.ours.compare(&pair.theirs) == Match::LacksReferences);
+        Ok(pairs.into_iter().map(|pair| pair.key).collect())
+    }
+
+    /// The objects of these pages that the target has, sorted by key.
+    pub(super) async fn pairs(&self, pages: &[Page]) -> Result<Vec<Pair>> {
+        let mut ours: HashMap<Key, Content> = HashMap::new();
+        for page in pages {
+            ours.extend(self.ours.of(&*page.objects)?);
+        }
+        let mut keys: Vec<Key> = ours.keys().cloned().collect();
+        keys.sort();
+        let mut pairs = Vec::new();
+        for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
+            for page in self.existing(of_tenant).await? {
+                let readable = self.theirs.of(&*page.objects)?;
+                // One that cannot be read cannot be compared, so it differs.
+                let unreadable = page.unreadable.into_iter();
+                let unreadable = unreadable.map(|reject| (reject.key, Content::default()));
+                for (key, theirs) in readable.into_iter().chain(unreadable) {
+                    pairs.extend(ours.remove(&key).map(|ours| Pair { key, ours, theirs }));
+                }
+            }
+        }
+        pairs.sort_by(|one, two| one.key.cmp(&two.key));
+        Ok(pairs)
+    }
+
+    fn source(&self, key: &Key, plan: ReadPlan) -> CollectionSource {
+        let (client, name) = (self.client.clone(), self.name.clone());
+        CollectionSource::new(client, name, vec![key.tenant.clone()], plan)
+    }
+
+    /// The existing objects among these, which are sorted and of one tenant. The pages may hold others, too.
+    async fn existing(&self, keys: &[Key]) -> Result<Vec<Page>> {
+        let [first, ..] = keys else {
+            return Ok(Vec::new());
+        };
+        let objects = self.source(first, self.plans.1);
+        let most = keys.len() * MAX_DENSITY + 100;
+        let ids = self.source(first, self.plans.0);
+        let Some(listed) = pages_of(&ids, keys, most).await? else {
+            return Ok(vec![objects.these(keys).await?]);
+        };
+        let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();
+        let both: Vec<Key> = keys
+            .iter()
+            .filter(|key| there.contains(key))
+            .cloned()
+            .collect();
+        match both.len() {
+            0 => Ok(Vec::new()),
+            // A range is one request; single objects may be one request each.
+            count if there.len() <= 2 * count => Ok(pages_of(&objects, keys, usize::MAX)
+                .await?
+                .unwrap_or_default()),
+            _ => Ok(vec![objects.these(&both).await?]),
+        }
+    }
+}
+
+/// All objects between the first and the last key; `None` if there are more than `most`.
+async fn pages_of(
+    source: &CollectionSource,
+    keys: &[Key],
+    most: usize,
+) -> Result<Option<Vec<Page>>> {
+    let before = |key: &Key| {
+        let id = key.id.to_u128().checked_sub(1)?;
+        Some(Key {
+            tenant: key.tenant.clone(),
+            id: ObjectId::from_u128(id),
+        })
+    };
+    let mut lane = Lane::alone(Bounds::Keys {
+        after: keys.first().and_then(before),
+        until: keys.last().cloned(),
+    });
+    let (mut pages, mut count) = (Vec::new(), 0);
+    loop {
+        let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
+        count += page.keys.len();
+        let is_last = page.is_last;
+        if let Cursor::After(_) = &page.end {
+            lane.cursor = page.end.clone();
+        }
+        pages.push(page);
+        match (is_last, count > most) {
+            (_, true) => return Ok(None),
+            (true, _) => return Ok(Some(pages)),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,316 @@
+//! Creates the target collection, finds the one that an earlier run created, or checks the one to merge into.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::live::identity::replicas;
+use crate::commands::live::identity::{Same, first_witnesses, look_at};
+use crate::commands::live::obligations::definition::active;
+use crate::commands::live::{lookup, obligations};
+use crate::commands::receiver::created::{Created, has_only_active_tenants};
+use crate::commands::receiver::properties::check_definition;
+use crate::commands::receiver::{Additions, Target};
+use crate::commands::session;
+use crate::commands::session::notes::JOURNAL_LOST;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::journal::Obligation;
+use crate::model::{Definition, Tenant};
+use crate::weaviate::{
+    Collection, CollectionSource, Incarnation, ReadPlan, SettingDifference, Wanted, automation,
+    creatable, declining_quantization, definition_holds, split_references,
+};
+
+/// The target collection, ready for its tenants.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::commands) struct Made {
+    /// The definition as the server returns it.
+    pub definition: Definition,
+    /// The number of objects before the job wrote any.
+    pub before: u64,
+    /// The tenants that were active before the job created any. Applications may be using them.
+    #[serde(default)]
+    pub active: BTreeSet<Tenant>,
+}
+
+impl Target<'_> {
+    /// Creates the collection, if it is missing, without references to collections that do not exist: the server
+    /// refuses these. [`Target::make`] adds them when all collections exist.
+    pub async fn make_without_references(&self) -> Result<()> {
+        let references = self.definition.references()?;
+        if references.is_empty() || self.rules.retried_since.is_some() {
+            return Ok(());
+        }
+        if !matches!(
+            self.client.collection(&self.name).await?,
+            Collection::Missing
+        ) {
+            return Ok(());
+        }
+        let mut existing = BTreeSet::new();
+        for target in references.iter().flat_map(|property| property.targets()) {
+            if matches!(self.client.collection(target).await?, Collection::Found(_)) {
+                existing.insert(target.clone());
+            }
+        }
+        let mut create = creatable(&self.definition)?.create;
+        split_references(&mut create, &existing);
+        self.claim_name()?;
+        self.client.create(&create).await?;
+        self.is_maker.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Makes sure that the collection exists and is the job's own, or the one to merge into. Safe to repeat.
+    pub async fn make(&self) -> Result<Made> {
+        let verb = if self.rules.merge { "check" } else { "create" };
+        self.session.reporter.event(&Event::Stage {
+            doing: &format!("{verb} collection `{}`", self.name),
+        });
+        let made = match self.client.collection(&self.name).await? {
+            Collection::Found(definition) => self.accept(definition).await?,
+            _ if self.rules.retried_since.is_some() => {
+                let what = format!("collection `{}` no longer exists", self.name);
+                return Err(Error::new(Kind::TargetRefused, what));
+            }
+            Collection::Alias(_) | Collection::Missing => self.create().await?,
+        };
+        self.mark(&made).await?;
+        replicas::keep(self.session, &self.client, &self.folder)?;
+        if !self.rules.merge {
+            self.folder
+                .save_obligation(&Obligation::CreatedCollection {
+                    url: self.client.address().to_owned(),
+                    name: self.name.to_string(),
+                    shards: self.guard.marks().shards,
+                })?;
+        }
+        // Any objects in a collection of our own were written by an earlier run.
+        let mut counts = Vec::new();
+        if self.rules.merge {
+            counts = self.counts(&made).await?;
+            lookup::warn_of_slow_counts(self.session, &self.client);
+            self.pin_automation(&made).await?;
+        }
+        Ok(Made {
+            definition: made,
+            before: counts.iter().map(|(_, count)| count).sum(),
+            active: counts.into_iter().map(|(tenant, _)| tenant).collect(),
+        })
+    }
+
+    /// Accepts an existing collection: the one to merge into, or our own whose creation was not acknowledged.
+    async fn accept(&self, found: Definition) -> Result<Definition> {
+        let is_claimed = Created::claim(&self.folder.obligations()?, &self.name).is_some();
+        let is_ours = (is_claimed || !self.rules.merge) && self.is_ours(&found).await?;
+        if self.rules.merge && !is_ours {
+            return self.add_missing(found).await;
+        }
+        let differences = definition_holds(&self.definition, &found)?;
+        if !is_ours {
+            return Err(Error::new(
+                Kind::TargetRefused,
+                format!("collection `{}` already exists", self.name),
+            )
+            .with_hint(self.rules.words.merge_or_new()));
+        }
+        if differences.is_empty() {
+            return Ok(found);
+        }
+        match self.count_all(&found).await? {
+            0 => self.recreate_completely().await,
+            _ => self.complete(&self.definition).await,
+        }
+    }
+
+    /// Records what identifies the collection while this job writes to it.
+    async fn mark(&self, made: &Definition) -> Result<()> {
+        let now = Incarnation::of(&self.client, &self.name, made).await?;
+        let mut marks = self.guard.marks();
+        marks.shards = now.shards;
+        marks.definition = Some(made.clone());
+        if self.rules.merge && marks.need_witnesses() && marks.witnesses.is_empty() {
+            let active = match made.has_tenants()? {
+                true => active(&self.client.tenants(&self.name).await?),
+                false => vec![Tenant::NONE],
+            };
+            let plan = ReadPlan::choose(&self.client, made, Wanted::Keys)?;
+            let client = self.client.clone();
+            let source = CollectionSource::new(client, self.name.clone(), active, plan);
+            let policy = self.session.context().policy.apart();
+            marks.add(first_witnesses(&policy, &source).await?);
+        }
+        self.guard.change(|known| *known = marks)?;
+        self.guard.trust()
+    }
+
+    /// True if this job created the collection. That is proven, or the run crashed before it could record anything and
+    /// the collection is empty. The journal is not used, because an older copy of it may have been restored.
+    pub(super) async fn is_ours(&self, found: &Definition) -> Result<bool> {
+        match look_at(&self.client, &self.name, found, &self.guard.marks()).await? {
+            Same::Yes(_) => Ok(true),
+            Same::No(_) => Ok(false),
+            Same::Unknown(_) => Ok(Created::claim(&self.folder.obligations()?, &self.name)
+                .is_some()
+                && has_only_active_tenants(&self.client, &self.name, found).await?
+                // Without its journal, the job has compared the objects with its source before it continued.
+                && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
+                    || self.count_all(found).await? == 0)),
+        }
+    }
+
+    async fn create(&self) -> Result<Definition> {
+        let creatable = creatable(&self.definition)?;
+        for left_out in &creatable.left_out {
+            self.session.warn(left_out);
+        }
+        self.claim_name()?;
+        self.client.create(&creatable.create).await?;
+        self.is_maker.store(true, Ordering::Relaxed);
+        match self.recreate_completely().await {
+            Err(error) if session::is_refusal(&error) => {
+                // This run has just created it, so it may delete it.
+                self.client.delete(&self.name).await?;
+                Err(error)
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Records the name before the collection is created, so that after a lost reply an empty collection counts as
+    /// ours.
+    fn claim_name(&self) -> Result<()> {
+        self.folder
+            .save_obligation(&Obligation::CreatedCollection {
+                url: self.client.address().to_owned(),
+                name: self.name.to_string(),
+                shards: Vec::new(),
+            })?;
+        self.owe_automation(&automation(&self.definition)?)
+    }
+
+    /// Removes the empty collection that this job created, if the job was refused before its first committed batch.
+    /// Collections with tenants cannot be identified while they are empty, so only the run that created one removes it.
+    pub async fn take_back(&self, refused: &Error) -> Result<()> {
+        let is_claimed = Created::claim(&self.folder.obligations()?, &self.name).is_some();
+        if !is_claimed || self.folder.state()?.tally.batches > 0 {
+            return Ok(());
+        }
+        let is_maker = self.is_maker.load(Ordering::Relaxed);
+        let of_archive = refused.kind() == Kind::Incompatible;
+        let look = async || {
+            let Collection::Found(found) = self.client.collection(&self.name).await? else {
+                return Ok(false);
+            };
+            let is_ours =
+                match look_at(&self.client, &self.name, &found, &self.guard.marks()).await? {
+                    Same::Yes(_) => true,
+                    Same::No(_) => false,
+                    Same::Unknown(_) => {
+                        is_maker
+                            && of_archive
+                            && has_only_active_tenants(&self.client, &self.name, &found).await?
+                    }
+                };
+            Ok(is_ours && self.count_all(&found).await? == 0)
+        };
+        let policy = self.session.context().policy;
+        if !policy.run("check the collection", look).await? {
+            return Ok(());
+        }
+        let remove = || self.client.delete(&self.name);
+        policy.run("remove the collection", remove).await?;
+        self.session.reporter.event(&Event::Note(&format!(
+            "the empty collection `{}`, which the job created, is deleted",
+            self.name
+        )));
+        Ok(())
+    }
+
+    /// Discharges the obligations of a missing collection; restores the automation flags of a collection that was
+    /// merged into.
+    pub async fn disclaim(&self) -> Result<()> {
+        let policy = self.session.context().policy;
+        if self.rules.merge {
+            let (folder, client) = (&self.folder, &self.client);
+            obligations::settle_if_same(self.session, folder, client, &self.guard).await?;
+        }
+        let there = policy.run("find the collection", || self.client.collection(&self.name));
+        if !matches!(there.await?, Collection::Missing) {
+            return Ok(());
+        }
+        self.release()
+    }
+
+    /// Discharges all obligations of this collection. The source of a copy may have the same name.
+    pub fn release(&self) -> Result<()> {
+        let is_of_it = |owed: &Obligation| {
+            owed.place()
+                .is_some_and(|(_, name)| name == self.name.as_str())
+        };
+        let owed = obligations::owed_at(&self.folder, &self.client)?;
+        for owed in owed.iter().filter(|owed| is_of_it(owed)) {
+            self.folder.discharge(owed)?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Target::complete`], for our own empty collection. If the server has added a quantization that the archive
+    /// does not have, re-creates the collection without it. With `--force-schema` it is kept.
+    async fn recreate_completely(&self) -> Result<Definition> {
+        let made = match self.complete(&self.definition).await {
+            Err(error) if error.kind() == Kind::Incompatible => error,
+            outcome => return outcome,
+        };
+        let Collection::Found(quantized) = self.client.collection(&self.name).await? else {
+            return Err(made);
+        };
+        let Some(declining) = declining_quantization(&self.definition, &quantized)? else {
+            return Err(made);
+        };
+        self.client.delete(&self.name).await?;
+        self.client.create(&creatable(&declining)?.create).await.map_err(|error| match session::is_refusal(&error) {
+            true => error.with_hint(format!("the server quantizes vectors by default, and {} does not; pass --force-schema to accept this", self.rules.words.origin)),
+            false => error,
+        })?;
+        let made = self.complete(&declining).await?;
+        self.session.warn(&format!(
+            "{} quantizes vectors by default; `{}` is created without quantization, like {}",
+            self.client.address(),
+            self.name,
+            self.rules.words.origin
+        ));
+        Ok(made)
+    }
+
+    /// Adds references and named vectors to a new collection and checks its definition. Safe to repeat.
+    async fn complete(&self, asked: &Definition) -> Result<Definition> {
+        if !asked.references()?.is_empty()
+            && let Collection::Found(found) = self.client.collection(&self.name).await?
+        {
+            for property in Additions::of(asked, &found)?.bodies() {
+                self.client.add_property(&self.name, property).await?;
+            }
+        }
+        if let Some(update) = creatable(asked)?.then_update {
+            self.client.update(&self.name, &update).await?;
+        }
+        let Collection::Found(made) = self.client.collection(&self.name).await? else {
+            return Err(Error::new(
+                Kind::TargetRefused,
+                format!(
+                    "the server does not show collection `{}`, which it just created",
+                    self.name
+                ),
+            ));
+        };
+        self.check_definition(&definition_holds(&self.definition, &made)?)?;
+        Ok(made)
+    }
+
+    fn check_definition(&self, differences: &[SettingDifference]) -> Result<()> {
+        check_definition(self.session, self.rules, &self.name, differences)
+    }
+}

@@ -1,0 +1,86 @@
+//! Which objects have expired in a collection with a time to live.
+
+use jiff::Timestamp;
+
+use crate::commands::receiver::{Caution, Rules};
+use crate::count::counted;
+use crate::error::Result;
+use crate::model::{Definition, Filter};
+use crate::pipe::Selection;
+
+/// The test for the objects that had expired at some time.
+pub(in crate::commands) struct Expiry<'a> {
+    definition: &'a Definition,
+    test: String,
+}
+
+impl<'a> Expiry<'a> {
+    /// `time` is in Unix milliseconds by the server's clock. `None` without a time to live.
+    pub fn at(time: i64, definition: &'a Definition) -> Result<Option<Self>> {
+        if !definition.has_ttl()? {
+            return Ok(None);
+        }
+        let settings = &definition.value()?["objectTtlConfig"];
+        let lifetime = settings["defaultTtl"]
+            .as_i64()
+            .unwrap_or(0)
+            .saturating_mul(1_000);
+        let limit = Timestamp::from_millisecond(time.saturating_sub(lifetime)).ok();
+        let test = |(name, limit)| format!("{name} <= \"{limit}\"");
+        let test = settings["deleteOn"].as_str().zip(limit).map(test);
+        Ok(test.map(|test| Expiry { definition, test }))
+    }
+
+    /// The selected objects that have expired.
+    pub fn expired(&self, selection: Selection) -> Result<Selection> {
+        self.narrow(selection, &self.test)
+    }
+
+    /// The selected objects that have not expired.
+    pub fn alive(&self, selection: Selection) -> Result<Selection> {
+        self.narrow(selection, &format!("not {}", self.test))
+    }
+
+    /// True if a property decides when an object expires. The server's own times start again with a write.
+    pub fn is_by_property(definition: &Definition) -> Result<bool> {
+        let value = definition.value()?;
+        let name = value["objectTtlConfig"]["deleteOn"].as_str();
+        Ok(definition.has_ttl()? && name.is_some_and(|name| !name.starts_with('_')))
+    }
+
+    /// The selected objects that have expired as soon as they are written to `target`; `None` if there can be none.
+    pub fn on_arrival(
+        selection: Selection,
+        target: &'a Definition,
+        time: i64,
+    ) -> Result<Option<Selection>> {
+        if !Expiry::is_by_property(target)? {
+            return Ok(None);
+        }
+        // The server refuses a rule that names no date property, and says why.
+        Ok(Expiry::at(time, target)?.and_then(|it| it.expired(selection).ok()))
+    }
+
+    fn narrow(&self, mut selection: Selection, test: &str) -> Result<Selection> {
+        selection.filters.push(Filter::new(test, self.definition)?);
+        Ok(selection)
+    }
+}
+
+impl Rules {
+    /// Says that the target will delete this number of the written objects.
+    pub fn expired(&self, count: u64) -> Option<Caution> {
+        let remedy = if self.merge {
+            "switch off the time to live of the collection and pass --force-schema"
+        } else {
+            r#"pass --schema-patch with the patch {"objectTtlConfig":null}"#
+        };
+        (count > 0).then(|| Caution {
+            topic: "time to live",
+            text: format!(
+                "the server will delete {}; to keep such objects, {remedy}",
+                counted(count, "expired object")
+            ),
+        })
+    }
+}

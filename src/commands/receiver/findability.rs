@@ -1,0 +1,143 @@
+//! What a job has found out about the indexes of its target, and what that means for its result.
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::live::indexes::{Gaps, Miss, keys_of};
+use crate::commands::receiver::Target;
+use crate::count::{counted, grouped};
+use crate::error::{Error, Kind, Result};
+use crate::job::Verdict;
+use crate::journal::Note;
+
+/// In the job's state: a [`Findability`] as JSON, unless there is nothing to say.
+const FINDABILITY: Note<String> = Note::named("searches");
+/// The number of unfindable objects that are named.
+const NAMED: usize = 3;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Findability {
+    pub unfindable: Unfindable,
+    /// Objects that no search found, and that are found now.
+    pub mended: u64,
+    /// Objects that the server had acknowledged and did not have.
+    pub lost: u64,
+    /// Objects that a graph does not lead to however often they are inserted. That is its recall.
+    pub cut_off: u64,
+    /// Objects that were in doubt and could only be written again as they are.
+    pub unmended: u64,
+    /// The vectors for which the job has not waited; 0 if their number is unknown.
+    pub queued: Option<u64>,
+    pub gaps: Gaps,
+}
+
+/// The stored objects that some search does not find.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Unfindable {
+    count: u64,
+    first: Vec<String>,
+}
+
+impl Unfindable {
+    pub fn add(&mut self, misses: &[Miss]) {
+        self.count += keys_of(misses).len() as u64;
+        let named = misses.iter().take(NAMED.saturating_sub(self.first.len()));
+        self.first
+            .extend(named.map(|it| format!("{} by {}", it.key, it.index)));
+    }
+}
+
+impl Target<'_> {
+    pub(super) fn findability(&self) -> Result<Findability> {
+        let text = FINDABILITY
+            .of_member(self.indexing.member)
+            .of(&self.folder.state()?)?;
+        serde_json::from_str(text.as_deref().unwrap_or("{}")).map_err(|cause| {
+            Error::new(
+                Kind::JournalDamaged,
+                "cannot read the job's check of the indexes",
+            )
+            .with_cause(cause)
+        })
+    }
+
+    pub(super) fn record_findability(&self, found: &Findability) -> Result<()> {
+        if *found != self.findability()? {
+            let (note, text) = (
+                FINDABILITY.of_member(self.indexing.member),
+                serde_json::json!(found).to_string(),
+            );
+            self.folder.update_state(|state| note.set(state, &text))?;
+        }
+        Ok(())
+    }
+
+    /// False if applications would miss objects in their searches.
+    pub fn is_searchable(&self) -> Result<bool> {
+        let is_queued = self.findability()?.queued.is_some();
+        Ok(!is_queued && self.judge_searches(&mut Vec::new())? == Verdict::Complete)
+    }
+
+    /// Adds the findings to `notes` and returns the verdict.
+    pub fn judge_searches(&self, notes: &mut Vec<String>) -> Result<Verdict> {
+        let (found, mut verdict) = (self.findability()?, Verdict::Complete);
+        let check = format!(
+            "`elysiactl col check {} --url {}`",
+            self.name,
+            self.client.address()
+        );
+        if !found.gaps.failures.is_empty() {
+            verdict = Verdict::Incomplete;
+        }
+        if let Unfindable {
+            count: count @ 1..,
+            first,
+        } = found.unfindable
+        {
+            notes.push(format!(
+                "stored, but not found by searches: {}, such as {}; {check} lists them; delete them and write them again",
+                counted(count, "object"),
+                first.join(", ")
+            ));
+            verdict = Verdict::Different;
+        }
+        for (count, what) in [
+            (
+                found.cut_off,
+                "in the vector index, but beyond its recall in searches without a filter",
+            ),
+            (
+                found.mended,
+                "indexed again, because searches did not find them",
+            ),
+            (
+                found.lost,
+                "written again, because the server had lost them",
+            ),
+            (
+                found.unmended,
+                "without a vector and written twice, so filters may miss them if the server has crashed in between",
+            ),
+        ] {
+            notes.extend((count > 0).then(|| format!("{what}: {}", counted(count, "object"))));
+        }
+        if let Some(queued) = found.queued {
+            let count = if queued > 0 {
+                grouped(queued)
+            } else {
+                "some".to_owned()
+            };
+            notes.push(format!(
+                "vectors that the server has not indexed yet: {count}; searches were not checked because of --no-wait-for-index; {check} waits and checks"
+            ));
+        }
+        let gaps = found.gaps;
+        notes.extend(
+            gaps.failures
+                .into_iter()
+                .chain(gaps.refusals)
+                .chain(gaps.notes),
+        );
+        Ok(verdict)
+    }
+}

@@ -1,0 +1,141 @@
+//! Prepares the target collection of a job: creates it or checks the one to merge into, and creates its tenants. After
+//! the data is written, sets tenant states, automation flags and aliases.
+//!
+//! This module does not know where definition, tenants and aliases come from. It changes only collections that are
+//! identified as the job's, and records temporary changes before it makes them.
+
+mod batch;
+mod compatibility;
+mod conflicts;
+mod contents;
+mod created;
+mod creation;
+mod definition;
+mod existing;
+mod expiry;
+mod findability;
+mod group;
+mod index_type;
+mod left;
+mod modules;
+mod plan;
+mod properties;
+mod references;
+mod replicas;
+mod restart;
+mod searchable;
+mod tenants;
+mod vectors;
+mod windows;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use crate::commands::live::identity::Guard;
+use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::session::Session;
+use crate::job::ConflictPolicy;
+use crate::journal::JobFolder;
+use crate::model::{CollectionName, Definition};
+use crate::weaviate::Client;
+pub(super) use batch::{Unwritten, apply_page};
+pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
+pub(super) use conflicts::{
+    ConflictSink, ExistingObjects, FoundConflicts, refuse_conflict, refuse_conflicts,
+};
+pub(super) use contents::{Content, ContentHasher};
+pub(super) use created::{Created, cancel_targets, has_only_active_tenants};
+pub(super) use creation::Made;
+pub use definition::Reshape;
+pub(super) use definition::Wanted;
+pub(super) use existing::Existing;
+pub(super) use expiry::Expiry;
+pub(super) use group::{
+    Finished, decode_definitions, dependents, encode_definitions, subject_of, take_back_all,
+    with_complete,
+};
+pub(super) use left::changes_since;
+pub(super) use modules::check_modules;
+pub(super) use plan::{ConflictCounts, describe_existence};
+pub(super) use properties::{Additions, check_merge};
+pub(super) use references::{BadReference, bad_reference};
+pub(super) use restart::{make_room, restart_questions};
+pub(super) use searchable::{Indexing, Writer};
+pub(super) use tenants::{Aliases, has_aliases};
+pub(super) use vectors::{NewModel, reads_references, spellings, undefined_vectors, vector_names};
+
+/// How messages name the end that the data comes from.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Wording {
+    /// The other end.
+    pub origin: &'static str,
+    /// The job as a verb.
+    pub verb: &'static str,
+    /// How to use a new collection, after "pass … or".
+    pub or_new: &'static str,
+    /// The same as a sentence of its own.
+    pub new: &'static str,
+}
+
+impl Wording {
+    pub const RESTORE: Wording = Wording {
+        origin: "the archive",
+        verb: "restore",
+        or_new: "--name <NEW> to restore into a new collection",
+        new: "pass --name <NEW> to restore into a new collection",
+    };
+    pub const COPY: Wording = Wording {
+        origin: "the source",
+        verb: "copy",
+        or_new: "name another target to copy into a new collection",
+        new: "name another target to copy into a new collection",
+    };
+
+    /// The hint for a collection that exists.
+    pub fn merge_or_new(self) -> String {
+        format!("pass --merge to {} into it, or {}", self.verb, self.or_new)
+    }
+}
+
+/// Something that a job will do and that the user may not expect. It is a line of the plan and a warning.
+#[derive(Clone, Debug)]
+pub(super) struct Caution {
+    pub topic: &'static str,
+    pub text: String,
+}
+
+/// What to accept if the collection exists, or if the server creates it with differences.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rules {
+    pub words: Wording,
+    /// Write to an existing collection.
+    pub merge: bool,
+    /// What happens to existing objects that differ.
+    pub on_conflict: ConflictPolicy,
+    /// Accept a different definition, and add missing properties.
+    pub force_schema: bool,
+    /// Ignore the properties that hold references.
+    pub skip_references: bool,
+    /// Set if rejected objects of an earlier job are sent again. The collection must exist then. Objects that were
+    /// updated at or after this time, in Unix milliseconds by the server's clock, are kept.
+    pub retried_since: Option<i64>,
+    /// True if the source was limited to some properties.
+    pub is_narrowed: bool,
+}
+
+/// The collection that a job writes.
+pub(super) struct Target<'a> {
+    pub session: &'a Session,
+    pub client: Arc<Client>,
+    pub folder: Arc<JobFolder>,
+    pub guard: Arc<Guard>,
+    /// The tenants that are active only while the job works on them.
+    pub inactive: Arc<InactiveTenants>,
+    pub indexing: Indexing,
+    pub name: CollectionName,
+    /// The wanted definition, with the target's name.
+    pub definition: Definition,
+    pub rules: Rules,
+    /// True if this run has created the collection.
+    pub is_maker: AtomicBool,
+}

@@ -1,0 +1,87 @@
+//! Checks that the server has the modules that a definition uses.
+
+use serde_json::{Value, json};
+
+use crate::commands::receiver::Wording;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::model::Definition;
+use crate::weaviate::Client;
+
+/// Refuses a definition whose vectorizer modules are missing on the server.
+pub(in crate::commands) async fn check_modules(
+    session: &Session,
+    client: &Client,
+    definition: &Definition,
+    words: Wording,
+) -> Result<()> {
+    let named = definition.vectorizers()?;
+    if named.is_empty() {
+        return Ok(());
+    }
+    let policy = session.context().policy;
+    let meta = policy.run("list modules", || client.meta());
+    let Some(modules) = meta.await?.modules else {
+        return Ok(());
+    };
+    let lacks = |(_, module): &&(String, String)| !modules.contains_key(module);
+    let lacking: Vec<&(String, String)> = named.iter().filter(lacks).collect();
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    let mut names: Vec<String> = lacking
+        .iter()
+        .map(|(_, module)| format!("`{module}`"))
+        .collect();
+    names.dedup();
+    Err(Error::new(
+        Kind::Incompatible,
+        format!(
+            "{} does not have the vectorizer module of `{}`: {}",
+            client.address(),
+            definition.name()?,
+            names.join(", ")
+        ),
+    )
+    .with_kept("nothing was written")
+    .with_hint(format!(
+        "enable the module on the server, or pass --vectorizer none to {} without it",
+        words.verb
+    )))
+}
+
+/// A merge patch that removes these modules from the definition.
+pub(super) fn without_modules(lacking: &[(String, String)]) -> Value {
+    let mut patch = json!({});
+    for (vector, module) in lacking {
+        match vector.as_str() {
+            "" => {
+                patch["vectorizer"] = "none".into();
+                patch["moduleConfig"][module] = Value::Null;
+            }
+            vector => {
+                patch["vectorConfig"][vector]["vectorizer"] = json!({module: null, "none": {}})
+            }
+        }
+    }
+    patch
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_patch_removes_each_module() {
+        let of = |vector: &str| (vector.to_owned(), "text2vec-x".to_owned());
+        let (own, named) = (of(""), of("a"));
+        assert_eq!(
+            without_modules(&[own]),
+            json!({"vectorizer": "none", "moduleConfig": {"text2vec-x": null}})
+        );
+        assert_eq!(
+            without_modules(&[named]),
+            json!({"vectorConfig": {"a": {"vectorizer": {"text2vec-x": null, "none": {}}}}})
+        );
+    }
+}

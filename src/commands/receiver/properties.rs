@@ -1,0 +1,400 @@
+//! Adds properties that are missing in the collection to merge into, before any data is written.
+//!
+//! Otherwise the server would add them itself and guess their types from the first value: number instead of int, or
+//! date for a text that looks like one.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::commands::receiver::{Rules, Target, Wording};
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::job::ConflictPolicy;
+use crate::journal::Note;
+use crate::model::{CollectionName, Definition, PropertyType, set_member, stored_name};
+use crate::weaviate::{
+    Collection, SettingDifference, creatable, definition_holds, with_properties, without_references,
+};
+
+/// The names of the properties, recorded before the first one is added.
+const ADDING: Note<String> = Note::named("adding properties");
+
+/// The properties that one definition has and another one lacks.
+#[derive(Debug)]
+pub(in crate::commands) struct Additions {
+    bodies: Vec<Value>,
+    types: Vec<PropertyType>,
+}
+
+impl Additions {
+    /// The properties of `wanted` that `found` lacks. The case of a name's first letter does not matter.
+    pub fn of(wanted: &Definition, found: &Definition) -> Result<Self> {
+        let there = found.properties()?;
+        let is_there = |name: &str| there.iter().any(|it| is_same_name(&it.name, name));
+        let asked = creatable(wanted)?;
+        let asked = asked.then_update.unwrap_or(asked.create);
+        let bodies = asked["properties"].as_array().into_iter().flatten();
+        let lacks = |body: &&Value| body["name"].as_str().is_some_and(|name| !is_there(name));
+        let mut types = wanted.properties()?;
+        types.retain(|property| !is_there(&property.name));
+        Ok(Additions {
+            bodies: bodies.filter(lacks).cloned().collect(),
+            types,
+        })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.types.is_empty()
+    }
+
+    /// Their names and types, as text.
+    pub fn words(&self) -> String {
+        let each = self.types.iter().map(words_of);
+        each.collect::<Vec<_>>().join(", ")
+    }
+
+    /// The request bodies that create them, in order.
+    pub fn bodies(&self) -> &[Value] {
+        &self.bodies
+    }
+
+    /// The definition `found` with these properties.
+    fn in_addition_to(&self, found: &Definition) -> Result<Definition> {
+        let mut value = found.value()?;
+        let there = value["properties"].as_array().into_iter().flatten();
+        let all: Vec<Value> = there.chain(&self.bodies).cloned().collect();
+        set_member(&mut value, &["properties"], Value::Array(all))?;
+        Definition::parse(value.to_string())
+    }
+
+    pub fn names(&self) -> Vec<&str> {
+        self.types.iter().map(|it| it.name.as_str()).collect()
+    }
+}
+
+fn words_of(property: &PropertyType) -> String {
+    format!("`{}` ({})", property.name, property.type_name())
+}
+
+fn is_same_name(one: &str, two: &str) -> bool {
+    stored_name(one) == stored_name(two)
+}
+
+/// True if a value of one type is valid for the other.
+fn is_same_type(one: &PropertyType, two: &PropertyType) -> bool {
+    (&one.data_type, one.is_list) == (&two.data_type, two.is_list)
+        && one.nested.len() == two.nested.len()
+        && one.nested.iter().all(|member| {
+            let mut others = two.nested.iter();
+            others.any(|other| other.name == member.name && is_same_type(member, other))
+        })
+}
+
+/// Refuses a collection that the archive cannot be merged into. `--force-schema` allows adding missing properties.
+pub(in crate::commands) fn check_merge(
+    session: &Session,
+    rules: Rules,
+    name: &CollectionName,
+    (wanted, found): (&Definition, &Definition),
+) -> Result<Additions> {
+    check_tenancy(rules.words, name, (wanted, found))?;
+    let without = rules.skip_references.then(|| without_references(found));
+    let without = without.transpose()?;
+    let found = without.as_ref().unwrap_or(found);
+    let narrowed = rules
+        .is_narrowed
+        .then(|| narrow(rules, name, (wanted, found)));
+    let narrowed = narrowed.transpose()?;
+    let found = narrowed.as_ref().unwrap_or(found);
+    let additions = Additions::of(wanted, found)?;
+    if !additions.is_empty() && !rules.force_schema {
+        return Err(Error::new(
+            Kind::Incompatible,
+            format!(
+                "collection `{name}` lacks properties of {}: {}",
+                rules.words.origin,
+                additions.words()
+            ),
+        )
+        .with_kept("nothing was written")
+        .with_hint(format!(
+            "pass --force-schema to add them, or {}",
+            rules.words.or_new
+        )));
+    }
+    let differences = definition_holds(wanted, &additions.in_addition_to(found)?)?;
+    check_definition(session, rules, name, &differences)?;
+    Ok(additions)
+}
+
+/// The definition of the collection without the properties that are not selected. Refuses to replace existing objects,
+/// because they would lose the values of these properties.
+fn narrow(
+    rules: Rules,
+    name: &CollectionName,
+    (wanted, found): (&Definition, &Definition),
+) -> Result<Definition> {
+    let selected = wanted.properties()?.into_iter();
+    let selected: BTreeSet<String> = selected.map(|property| property.name).collect();
+    let there = found.properties()?;
+    let others = there.iter().filter(|it| !selected.contains(&it.name));
+    let others: Vec<String> = others.map(|it| format!("`{}`", it.name)).collect();
+    let replaces = matches!(
+        rules.on_conflict,
+        ConflictPolicy::Overwrite | ConflictPolicy::Newer
+    );
+    if replaces && !others.is_empty() {
+        let lost = others.join(", ");
+        return Err(Error::new(
+            Kind::Incompatible,
+            format!(
+                "existing objects of `{name}` would lose properties that are not selected: {lost}"
+            ),
+        )
+        .with_kept("nothing was written")
+        .with_hint(format!(
+            "pass --on-conflict skip to keep existing objects, or {}",
+            rules.words.or_new
+        )));
+    }
+    with_properties(found, &selected)
+}
+
+/// Refuses a collection whose definition differs from the archive, unless `--force-schema` is given.
+pub(super) fn check_definition(
+    session: &Session,
+    rules: Rules,
+    name: &CollectionName,
+    differences: &[SettingDifference],
+) -> Result<()> {
+    if differences.is_empty() {
+        return Ok(());
+    }
+    let list = listed(&differences[..differences.len().min(5)]);
+    let origin = rules.words.origin;
+    if rules.force_schema {
+        session.warn(&format!(
+            "collection `{name}` differs from {origin}: {list}"
+        ));
+        return Ok(());
+    }
+    Err(Error::new(
+        Kind::Incompatible,
+        format!("the definition of collection `{name}` differs from {origin}: {list}"),
+    )
+    .with_hint(match rules.merge {
+        true => format!(
+            "pass --force-schema to continue anyway, or {}",
+            rules.words.or_new
+        ),
+        false => {
+            "pass --force-schema to continue anyway, or change the definition with --schema-patch"
+                .to_owned()
+        }
+    }))
+}
+
+fn listed(differences: &[SettingDifference]) -> String {
+    let differences: Vec<String> = differences.iter().map(ToString::to_string).collect();
+    differences.join("; ")
+}
+
+/// Objects with a tenant need a collection with tenants, and objects without one need a collection without.
+fn check_tenancy(
+    words: Wording,
+    name: &CollectionName,
+    (wanted, found): (&Definition, &Definition),
+) -> Result<()> {
+    let origin = words.origin;
+    let (has, lacks) = match (wanted.has_tenants()?, found.has_tenants()?) {
+        (true, false) => (origin, format!("collection `{name}`")),
+        (false, true) => (name.as_str(), origin.to_owned()),
+        _ => return Ok(()),
+    };
+    Err(Error::new(
+        Kind::Incompatible,
+        format!("{has} has tenants and {lacks} has none"),
+    )
+    .with_kept("nothing was written")
+    .with_hint(words.new))
+}
+
+impl Target<'_> {
+    /// Adds the properties that the collection lacks, and returns its new definition. Safe to repeat.
+    pub(super) async fn add_missing(&self, found: Definition) -> Result<Definition> {
+        self.check_noted(&found)?;
+        let definitions = (&self.definition, &found);
+        let additions = check_merge(self.session, self.rules, &self.name, definitions)?;
+        if additions.is_empty() {
+            return Ok(found);
+        }
+        self.session.warn(&format!(
+            "collection `{}` lacks properties of {}, which are added: {}",
+            self.name,
+            self.rules.words.origin,
+            additions.words()
+        ));
+        let mut noted = ADDING.of(&self.folder.state()?)?.unwrap_or_default();
+        for name in additions.names() {
+            noted.push_str(name);
+            noted.push('\n');
+        }
+        self.folder
+            .update_state(|state| ADDING.set(state, &noted))?;
+        for body in &additions.bodies {
+            // If it exists by now, its type is checked below.
+            self.client.add_property(&self.name, body).await?;
+        }
+        let Collection::Found(made) = self.client.collection(&self.name).await? else {
+            return Err(self.interfered("was deleted"));
+        };
+        self.check_noted(&made)?;
+        if let Some(lacking) = Additions::of(&self.definition, &made)?.types.first() {
+            let what = format!("does not show property {}", words_of(lacking));
+            return Err(self.interfered(&what));
+        }
+        let expected = additions.in_addition_to(&found)?;
+        let differences = definition_holds(&expected, &made)?;
+        if !differences.is_empty() {
+            self.session.warn(&format!(
+                "the server created the added properties with differences: {}",
+                listed(&differences)
+            ));
+        }
+        Ok(made)
+    }
+
+    /// Adds properties while the job runs, and returns the new definition. Safe to repeat.
+    pub async fn extend(&self, additions: &Additions) -> Result<Definition> {
+        self.guard.check().await?;
+        // After a crash, the collection may have any part of them.
+        self.guard.change(|marks| marks.definition = None)?;
+        for body in &additions.bodies {
+            self.client.add_property(&self.name, body).await?;
+        }
+        let made = self.current_definition().await?;
+        self.guard
+            .change(|marks| marks.definition = Some(made.clone()))?;
+        Ok(made)
+    }
+
+    /// The definition that the server has now.
+    pub async fn current_definition(&self) -> Result<Definition> {
+        match self.client.collection(&self.name).await? {
+            Collection::Found(found) => Ok(found),
+            _ => Err(Error::new(
+                Kind::TargetRefused,
+                format!("collection `{}` no longer exists", self.name),
+            )),
+        }
+    }
+
+    /// Checks that properties that this job adds are either missing or have the wanted type.
+    fn check_noted(&self, found: &Definition) -> Result<()> {
+        let noted = ADDING.of(&self.folder.state()?)?;
+        let wanted = self.definition.properties()?;
+        let there = found.properties()?;
+        for name in noted.unwrap_or_default().lines() {
+            let one = wanted.iter().find(|it| it.name == name);
+            let two = there.iter().find(|it| is_same_name(&it.name, name));
+            if let (Some(one), Some(two)) = (one, two)
+                && !is_same_type(one, two)
+            {
+                let what = format!(
+                    "got property `{name}` with type {} instead of {}",
+                    two.type_name(),
+                    one.type_name()
+                );
+                return Err(self.interfered(&what));
+            }
+        }
+        Ok(())
+    }
+
+    fn interfered(&self, what: &str) -> Error {
+        let words = format!(
+            "collection `{}` {what} while its missing properties were added: another program changes it",
+            self.name
+        );
+        Error::new(Kind::TargetRefused, words)
+            .with_kept("no object was written")
+            .with_hint(format!(
+                "stop the other program, or {}",
+                self.rules.words.new
+            ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn definition(properties: &str) -> Definition {
+        let text = format!(r#"{{"class":"Article","properties":{properties}}}"#);
+        Definition::parse(text).unwrap()
+    }
+
+    #[test]
+    fn missing_properties_are_added_and_existing_ones_are_unchanged() {
+        let wanted = definition(
+            r#"[{"name":"title","dataType":["text"]},{"name":"Extra","dataType":["int"],"indexFilterable":false},
+                {"name":"meta","dataType":["object"],"nestedProperties":[{"name":"a","dataType":["date"]}]}]"#,
+        );
+        for (found, expected) in [
+            (
+                r#"[{"name":"title","dataType":["text"]}]"#,
+                "`Extra` (int), `meta` (object)",
+            ),
+            (
+                r#"[{"name":"title","dataType":["int"]},{"name":"extra","dataType":["int"]}]"#,
+                "`meta` (object)",
+            ),
+            ("null", "`title` (text), `Extra` (int), `meta` (object)"),
+        ] {
+            let found = definition(found);
+            let additions = Additions::of(&wanted, &found).unwrap();
+            assert_eq!(additions.words(), expected);
+            let whole = additions.in_addition_to(&found).unwrap();
+            assert!(Additions::of(&wanted, &whole).unwrap().is_empty());
+            let value = whole.value().unwrap();
+            let last = value["properties"]
+                .as_array()
+                .unwrap()
+                .last()
+                .unwrap()
+                .clone();
+            assert_eq!(last["nestedProperties"][0]["dataType"][0], "date");
+        }
+    }
+
+    #[test]
+    fn nested_types_are_equal_only_if_all_members_are() {
+        let of = |text: &str| {
+            definition(&format!("[{text}]"))
+                .properties()
+                .unwrap()
+                .remove(0)
+        };
+        let one = of(
+            r#"{"name":"m","dataType":["object"],"nestedProperties":[{"name":"a","dataType":["string"]}]}"#,
+        );
+        for (other, expected) in [
+            (
+                r#"{"name":"m","dataType":["object"],"nestedProperties":[{"name":"a","dataType":["text"]}]}"#,
+                true,
+            ),
+            (
+                r#"{"name":"m","dataType":["object"],"nestedProperties":[{"name":"a","dataType":["date"]}]}"#,
+                false,
+            ),
+            (
+                r#"{"name":"m","dataType":["object"],"nestedProperties":[{"name":"a","dataType":["text"]},{"name":"b","dataType":["text"]}]}"#,
+                false,
+            ),
+            (r#"{"name":"m","dataType":["text"]}"#, false),
+        ] {
+            assert_eq!(is_same_type(&one, &of(other)), expected, "{other}");
+        }
+    }
+}

@@ -1,0 +1,427 @@
+//! The last stage of a job that writes: applications find every object that it has written.
+//!
+//! The indexes are flushed first, so that a later crash of the server takes nothing away from what the check has seen.
+//! The stage can run several times in a job. After its first time in a run, it looks only at what was written since.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::commands::compare::verify::stage;
+use crate::commands::listing::key_merge::{KeyStream, Next};
+use crate::commands::listing::versions::{Version, VersionReader, Versions};
+use crate::commands::live::indexes::{
+    Findings, IndexCheck, MAX_MENDS, MAX_ROUNDS, Miss, UNSTABLE, keys_of, mender_of,
+};
+use crate::commands::receiver::findability::Findability;
+use crate::commands::receiver::{Created, Target};
+use crate::commands::session::Running;
+use crate::commands::session::notes::{REPLACES, RESUMED, SKIPS_INDEX_WAIT};
+use crate::error::{Error, Reaction, Result};
+use crate::job::Member;
+use crate::journal::JobFolder;
+use crate::model::{Definition, Key, ObjectId, Renames, Tenant};
+use crate::sync::Mutex;
+use crate::weaviate::{Client, CollectionSink, Mender, Recognise, ReferenceSink};
+
+/// What the stage needs from the job.
+pub(in crate::commands) trait Writer: Sync {
+    /// The keys of all objects that the job has written. They are asked for only if they are checked.
+    fn written(&self) -> Running<'_, &Versions>;
+
+    /// False once applications may use the collection, although no alias leads to it.
+    fn is_alone(&self) -> bool {
+        true
+    }
+
+    /// True if the job's own passes copy what the target lacks. Its keys then include deleted and refused objects.
+    fn catches_up(&self) -> bool {
+        false
+    }
+
+    /// Called before these objects, which are sorted, get new update times.
+    fn before_mending<'s>(&'s self, _: &'s [Key]) -> Running<'s, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Writes these objects, which are sorted, again from the source of the job.
+    fn write_again<'s>(&'s self, _: &'s [Key]) -> Running<'s, ()> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// What a run knows about the indexes of one target.
+pub(in crate::commands) struct Indexing {
+    pub mender: Arc<Mender>,
+    pub(super) member: Member,
+    /// `None` before the stage has run.
+    recent: Mutex<Option<Recent>>,
+}
+
+/// What was written since the stage has run.
+#[derive(Clone, Default)]
+struct Recent {
+    tenants: BTreeSet<Tenant>,
+    keys: Option<Arc<Versions>>,
+}
+
+impl Indexing {
+    pub fn open(
+        client: &Arc<Client>,
+        folder: &Arc<JobFolder>,
+        definition: &Definition,
+        member: Member,
+    ) -> Result<Self> {
+        Ok(Indexing {
+            mender: mender_of(client, folder, definition)?,
+            member,
+            recent: Mutex::default(),
+        })
+    }
+}
+
+impl Target<'_> {
+    /// The sink for objects of a target that has the definition `made`.
+    pub fn sink(&self, made: &Definition) -> Result<CollectionSink> {
+        let sink = CollectionSink::new(self.client.clone(), made.clone(), self.guard.clone())?;
+        self.indexing.mender.follow(made)?;
+        let may_delete = !self.rules.merge && self.is_created()?;
+        Ok(sink.mending_with(self.indexing.mender.clone(), may_delete))
+    }
+
+    /// The sink that replaces the references of its objects.
+    pub fn reference_sink(&self, made: &Definition, renames: &Renames) -> Result<ReferenceSink> {
+        let sink = ReferenceSink::new(
+            self.client.clone(),
+            made,
+            renames.clone(),
+            self.guard.clone(),
+        )?;
+        self.indexing.mender.follow(made)?;
+        Ok(sink.mending_with(self.indexing.mender.clone()))
+    }
+
+    /// True if the job has created the collection and has not handed it over.
+    fn is_created(&self) -> Result<bool> {
+        Ok(Created::claim(&self.folder.obligations()?, &self.name).is_some())
+    }
+
+    /// An empty file of this collection for a set of keys.
+    pub fn key_file(&self, name: &str) -> Result<Versions> {
+        let path = self.folder.versions_path(self.indexing.member)?;
+        let keys = Versions::open(&path.with_extension(name))?;
+        keys.clear().map(|()| keys)
+    }
+
+    /// Tells the stage of objects that are written after its first time.
+    pub fn note_written(&self, keys: &[Key]) -> Result<()> {
+        let mut recent = self.indexing.recent.lock();
+        let Some(recent) = recent.as_mut() else {
+            return Ok(());
+        };
+        recent
+            .tenants
+            .extend(keys.iter().map(|key| key.tenant.clone()));
+        let file = match &recent.keys {
+            Some(file) => file,
+            None => recent.keys.insert(Arc::new(self.key_file("recent")?)),
+        };
+        file.set(keys, Version::Uncertain)
+    }
+
+    /// True if what earlier runs have written is to be checked, and this run has not done that yet.
+    pub fn doubts_earlier_writes(&self) -> Result<bool> {
+        let state = self.folder.state()?;
+        let is_wanted =
+            RESUMED.is_in(&state) || REPLACES.is_in(&state) || stage::WANTED.is_in(&state);
+        Ok(is_wanted && self.indexing.recent.lock().is_none())
+    }
+
+    /// False if nothing can have left a hole. A merge may meet the holes of others. The server may restart unnoticed
+    /// during the pauses of a rate limit, and another replica at any time.
+    fn needs_check(&self) -> Result<bool> {
+        let (session, tuning) = (self.session, &self.session.tuning);
+        Ok(self.doubts_earlier_writes()?
+            || stage::WANTED.is_in(&self.folder.state()?)
+            || session.policy.progress.retries() > 0
+            || self.rules.merge
+            || tuning.objects_per_second.is_some()
+            || tuning.bytes_per_second.is_some()
+            || self.client.searchers(&self.name).len() > 1)
+    }
+
+    /// Runs the stage in all tenants, or `only` in some, and records its result in the job.
+    pub fn make_searchable<'s>(
+        &'s self,
+        writer: &'s dyn Writer,
+        only: Option<BTreeSet<Tenant>>,
+    ) -> Running<'s, ()> {
+        Box::pin(async move {
+            let recent = self.indexing.recent.lock().clone();
+            let (only, keys) = match recent {
+                None => (only, None),
+                Some(Recent { keys: None, .. }) => return Ok(()),
+                Some(Recent { tenants, keys }) => (Some(tenants), keys),
+            };
+            let mut stage = self.index_stage(writer, keys.as_deref()).await?;
+            if keys.is_none() {
+                stage.result = Findability::default();
+            }
+            for mut window in self.windows().await? {
+                window.retain(|it| {
+                    *it == Tenant::NONE || only.as_ref().is_none_or(|only| only.contains(it))
+                });
+                if !window.is_empty() {
+                    let tenants = window.iter().cloned().collect();
+                    self.with_active(&window, Box::pin(stage.run(&tenants)))
+                        .await?;
+                }
+            }
+            stage.record()?;
+            *self.indexing.recent.lock() = Some(Recent::default());
+            Ok(())
+        })
+    }
+
+    /// Runs the stage in tenants that the caller keeps active, and adds its result to that of the job.
+    pub fn make_searchable_in<'s>(
+        &'s self,
+        writer: &'s dyn Writer,
+        tenants: &'s BTreeSet<Tenant>,
+    ) -> Running<'s, ()> {
+        Box::pin(async move {
+            let mut stage = self.index_stage(writer, None).await?;
+            stage.run(tenants).await?;
+            stage.record()
+        })
+    }
+
+    async fn index_stage<'s>(
+        &'s self,
+        writer: &'s dyn Writer,
+        recent: Option<&'s Versions>,
+    ) -> Result<IndexStage<'s>> {
+        let policy = self.session.context().policy;
+        policy
+            .run("check the collection", || self.guard.check())
+            .await?;
+        let definition = policy
+            .run("find the collection", || self.current_definition())
+            .await?;
+        self.indexing.mender.follow(&definition)?;
+        Ok(IndexStage {
+            check: IndexCheck::new(self.session, self.client.clone(), definition)?,
+            result: self.findability()?,
+            target: self,
+            writer,
+            recent,
+        })
+    }
+}
+
+struct IndexStage<'a> {
+    target: &'a Target<'a>,
+    writer: &'a dyn Writer,
+    /// The keys to check in the place of all.
+    recent: Option<&'a Versions>,
+    check: IndexCheck<'a>,
+    result: Findability,
+}
+
+impl IndexStage<'_> {
+    async fn run(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let (target, mender) = (self.target, &self.target.indexing.mender);
+        let mut doubted = mender.doubted();
+        doubted.retain(|key| tenants.contains(&key.tenant));
+        if !doubted.is_empty() {
+            self.writer.before_mending(&doubted).await?;
+            Box::pin(self.check.resolve(mender, &doubted)).await?;
+        }
+        self.check.flush(tenants).await?;
+        if SKIPS_INDEX_WAIT.of(&target.folder.state()?)? == Some(true)
+            && let Some(queued) = self.check.queued(tenants).await?
+        {
+            *self.result.queued.get_or_insert(0) += queued;
+            return Ok(());
+        }
+        self.check.wait_for_queue(tenants).await?;
+        let (before, progress) = (self.result.clone(), &target.session.policy.progress);
+        let mut may_repeat = true;
+        // Mending can cut other objects off in a graph, so only a round that mends nothing counts.
+        for _ in 0..MAX_ROUNDS {
+            let (retries, mended) = (progress.retries(), self.result.mended);
+            self.result.unfindable.clone_from(&before.unfindable);
+            self.result.cut_off = before.cut_off;
+            self.check.forget_graphs();
+            let mut is_changed = Box::pin(self.reconnect(tenants)).await?;
+            if target.needs_check()? {
+                is_changed |= Box::pin(self.check_all(tenants)).await?;
+            }
+            let is_stable = self.result.mended == mended;
+            if is_stable
+                && self.recent.is_none()
+                && self.check.needs_training()
+                && self.is_unused().await?
+            {
+                is_changed |= Box::pin(self.check.train(tenants)).await?;
+            }
+            if is_changed {
+                self.check.flush(tenants).await?;
+            }
+            // A crash of the server between a change and its flush may undo the change.
+            let may_be_undone = is_changed && progress.retries() > retries;
+            if is_stable && !(may_be_undone && std::mem::take(&mut may_repeat)) {
+                return Ok(());
+            }
+        }
+        self.result.gaps.failures.insert(UNSTABLE.to_owned());
+        Ok(())
+    }
+
+    /// True if the job has created the collection, and nothing shows that applications use it.
+    async fn is_unused(&self) -> Result<bool> {
+        let (target, policy) = (self.target, self.target.session.context().policy);
+        let is_aliased = || target.client.is_behind_alias(&target.name);
+        Ok(self.writer.is_alone()
+            && target.is_created()?
+            && !policy.run("list aliases", is_aliased).await?)
+    }
+
+    /// True if it has written anything.
+    async fn check_all(&mut self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let (target, writer) = (self.target, self.writer);
+        let written = match self.recent {
+            Some(recent) => recent,
+            None => writer.written().await?,
+        };
+        if !target.client.has_grpc() {
+            let policy = target.session.context().policy;
+            policy.run("check gRPC", || target.confirm_grpc()).await?;
+        }
+        let (mut keys, mut is_changed) = (InTenants::of(written, tenants), false);
+        while let Some(found) = Box::pin(self.check.next(&mut keys)).await? {
+            Box::pin(self.mend(found)).await?;
+            is_changed = true;
+        }
+        Ok(is_changed)
+    }
+
+    /// Mends the objects that their repetition has left cut off in a graph. True if there were any.
+    async fn reconnect(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let (check, mender, mut is_changed) = (&self.check, &self.target.indexing.mender, false);
+        let mut keys = mender.indexed_again(tenants);
+        for _ in 0..MAX_MENDS {
+            keys = check.unreachable(&keys).await?;
+            if keys.is_empty() {
+                break;
+            }
+            self.writer.before_mending(&keys).await?;
+            check.index_again(mender, &keys).await?;
+            check.wait_for_queue(tenants).await?;
+            is_changed = true;
+        }
+        mender.forget_indexed_again(tenants);
+        Ok(is_changed)
+    }
+
+    async fn mend(&mut self, found: Findings) -> Result<()> {
+        let (target, check, mender) = (self.target, &self.check, &self.target.indexing.mender);
+        let policy = target.session.context().policy;
+        let mut misses = check.confirm(found.misses, Duration::ZERO).await?;
+        let (missed, mut lost) = (keys_of(&misses), found.absent);
+        lost.retain(|_| !self.writer.catches_up());
+        policy
+            .run("check the collection", || target.guard.check())
+            .await?;
+        if !missed.is_empty() {
+            let mut around = found.around;
+            around.retain(|key| missed.binary_search(key).is_err());
+            around.sort();
+            // Another replica has other holes in the same batches.
+            if !check.has_unseen_replicas() {
+                around = check.unreachable(&around).await?;
+            }
+            self.writer.before_mending(&missed).await?;
+            self.writer.before_mending(&around).await?;
+            check.index_again(mender, &around).await?;
+            misses = check.mend(mender, misses).await?;
+        }
+        let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
+        let is_open = !(misses.is_empty() && lost.is_empty());
+        if is_open && !target.rules.merge && self.is_unused().await? {
+            self.result.lost += lost.len() as u64;
+            lost.extend(keys_of(&misses));
+            lost.sort();
+            misses = self.write_again(&lost, &misses).await?;
+        }
+        cut_off.extend(misses.extract_if(.., |it| it.is_cut_off));
+        let cut_off = keys_of(&cut_off).len();
+        self.result.cut_off += cut_off as u64;
+        self.result.mended += missed
+            .len()
+            .saturating_sub(keys_of(&misses).len() + cut_off) as u64;
+        self.result.unfindable.add(&misses);
+        Ok(())
+    }
+
+    /// Deletes the objects that stay missed, and writes all of `keys` from the source. Returns what is missed then.
+    async fn write_again(&self, keys: &[Key], stuck: &[Miss]) -> Result<Vec<Miss>> {
+        let (target, policy) = (self.target, self.target.session.context().policy);
+        let stuck = keys_of(stuck);
+        if target.guard.knows_any(&mut stuck.iter()) {
+            let is_kept = |key: &Key| stuck.binary_search(key).is_err();
+            target
+                .guard
+                .change(|marks| marks.witnesses.retain(|it| is_kept(&it.key)))?;
+        }
+        for key in &stuck {
+            let delete = || target.client.delete_everywhere(&target.name, key);
+            match policy.run("delete an object", delete).await {
+                Err(error) if error.reaction() == Reaction::Forbidden => break,
+                deleted => deleted?,
+            }
+        }
+        self.writer.write_again(keys).await?;
+        self.check.look_again(keys).await
+    }
+
+    fn record(mut self) -> Result<()> {
+        self.result.gaps.add(self.check.gaps());
+        self.result.unmended = self.target.indexing.mender.unmended();
+        self.target.record_findability(&self.result)
+    }
+}
+
+/// The keys of some tenants.
+struct InTenants<'a> {
+    keys: VersionReader<'a>,
+    tenants: &'a BTreeSet<Tenant>,
+}
+
+impl<'a> InTenants<'a> {
+    fn of(all: &'a Versions, tenants: &'a BTreeSet<Tenant>) -> Self {
+        let end_of = |tenant: &Tenant| Key::of(ObjectId::MAX).in_tenant(tenant);
+        // A name without its last letter sorts shortly before it.
+        let before = tenants.first().and_then(Tenant::name).map(|name| {
+            let mut letters = name.chars();
+            letters.next_back();
+            end_of(&Tenant::named(letters.as_str()))
+        });
+        let keys = all.between(before, tenants.last().map(end_of));
+        InTenants { keys, tenants }
+    }
+}
+
+impl KeyStream for InTenants<'_> {
+    type Value = ();
+    type Error = Error;
+
+    async fn next(&mut self) -> Next<(), Error> {
+        while let Some((key, _)) = self.keys.next().await? {
+            if self.tenants.contains(&key.tenant) {
+                return Ok(Some((key, ())));
+            }
+        }
+        Ok(None)
+    }
+}

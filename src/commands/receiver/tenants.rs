@@ -1,0 +1,207 @@
+//! Tenants, automation flags and aliases of the target collection.
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::live::obligations::definition::active;
+use crate::commands::live::tenants::inactive::CREATED_AT_ONCE;
+use crate::commands::live::{lookup, obligations};
+use crate::commands::receiver::{Made, Target};
+use crate::commands::session;
+use crate::count::some_of;
+use crate::error::{Error, Result};
+use crate::journal::Obligation;
+use crate::model::{Definition, Tenant};
+use crate::weaviate::{
+    Capability, Collection, Incarnation, TenantState, TenantStatus, automation, version_numbers,
+    with_automation,
+};
+
+/// True if servers of this version have aliases.
+pub(in crate::commands) fn has_aliases(version: &str) -> bool {
+    Capability::Aliases.is_in(version_numbers(version))
+}
+
+/// Aliases that were not created.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(in crate::commands) struct Aliases {
+    /// They belong to another collection.
+    pub taken: Vec<String>,
+    /// The server does not support aliases.
+    pub unknown: Vec<String>,
+}
+
+impl Aliases {
+    /// One sentence for each reason.
+    pub fn sentences(&self) -> Vec<String> {
+        let Aliases { taken, unknown } = self;
+        let mut sentences = Vec::new();
+        if !taken.is_empty() {
+            sentences.push(format!(
+                "these aliases belong to other collections and were not changed: {}",
+                taken.join(", ")
+            ));
+        }
+        if !unknown.is_empty() {
+            sentences.push(format!(
+                "this server does not support aliases; these were not created: {}",
+                unknown.join(", ")
+            ));
+        }
+        sentences
+    }
+}
+
+impl Target<'_> {
+    /// Switches the automation flags off, so that a typo creates or activates no tenants while data is written. The
+    /// flags are restored at the end.
+    pub async fn pin_automation(&self, found: &Definition) -> Result<()> {
+        let on = automation(found)?;
+        if on.is_empty() {
+            return Ok(());
+        }
+        self.owe_automation(&on)?;
+        let off: Vec<(String, bool)> = on.into_iter().map(|flag| (flag, false)).collect();
+        let body = with_automation(found, &off)?;
+        self.client.update(&self.name, &body).await
+    }
+
+    pub(super) fn owe_automation(&self, on: &[String]) -> Result<()> {
+        if on.is_empty() {
+            return Ok(());
+        }
+        self.folder.save_obligation(&Obligation::PinnedFlags {
+            url: self.client.address().to_owned(),
+            collection: self.name.to_string(),
+            flags: on.iter().map(|flag| (flag.clone(), true)).collect(),
+        })
+    }
+
+    /// Creates the tenants before the data is written. If many end inactive, these are created and activated when they
+    /// are needed.
+    pub async fn prepare_tenants(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
+        let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
+        let inactive = inactive.map(|it| Tenant::named(&it.name));
+        let unused = inactive.filter(|it| !made.active.contains(it)).collect();
+        self.inactive.adopt(unused).await?;
+        tenants.retain(|it| !self.inactive.has(&Tenant::named(&it.name)));
+        self.make_tenants(tenants).await
+    }
+
+    /// Creates the tenants as active; they get their final states at the end.
+    pub async fn make_tenants(&self, tenants: Vec<TenantState>) -> Result<()> {
+        let active = |tenant: TenantState| TenantState {
+            status: TenantStatus::Hot,
+            ..tenant
+        };
+        let tenants: Vec<TenantState> = tenants.into_iter().map(active).collect();
+        for some in tenants.chunks(CREATED_AT_ONCE) {
+            match self.client.create_tenants(&self.name, some).await {
+                Err(error) if session::is_refusal(&error) && !self.rules.merge => {
+                    return Err(self.unmake(error).await?);
+                }
+                outcome => outcome?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the collection if the server refuses its tenants, as long as it is proven to be ours and empty.
+    async fn unmake(&self, error: Error) -> Result<Error> {
+        if let Collection::Found(found) = self.client.collection(&self.name).await?
+            && self.is_ours(&found).await?
+            && self.count_all(&found).await? == 0
+        {
+            self.client.delete(&self.name).await?;
+        }
+        Ok(error)
+    }
+
+    /// Sets tenant states, automation flags and aliases after the data is written.
+    pub async fn settle(
+        &self,
+        made: &Made,
+        tenants: Vec<TenantState>,
+        aliases: &[String],
+        server: (u32, u32),
+    ) -> Result<Aliases> {
+        self.deactivate(made, tenants).await?;
+        obligations::settle(self.session, &self.folder, &self.client, &self.name).await?;
+        self.make_aliases(aliases, server).await
+    }
+
+    /// Creates the aliases that are missing. Returns those that cannot be created.
+    pub async fn make_aliases(&self, aliases: &[String], server: (u32, u32)) -> Result<Aliases> {
+        let mut left = Aliases::default();
+        if !Capability::Aliases.is_in(server) {
+            left.unknown = aliases.to_vec();
+            return Ok(left);
+        }
+        for alias in aliases {
+            if !self.client.make_alias(alias, &self.name).await? {
+                left.taken.push(alias.clone());
+            }
+        }
+        Ok(left)
+    }
+
+    /// Deactivates those of these tenants that are to be inactive, unless they were active before the job.
+    pub async fn deactivate(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
+        tenants.retain(|tenant| tenant.status == TenantStatus::Cold);
+        let was_active = |tenant: &TenantState| made.active.contains(&Tenant::named(&tenant.name));
+        let (in_use, others): (Vec<_>, Vec<_>) = tenants.into_iter().partition(was_active);
+        if !in_use.is_empty() {
+            let names: Vec<&str> = in_use.iter().map(|tenant| tenant.name.as_str()).collect();
+            self.session.warn(&format!(
+                "these tenants of `{}` stay active, although they are inactive in {}: {}",
+                self.name,
+                self.rules.words.origin,
+                some_of(&names)
+            ));
+        }
+        self.inactive.create_all().await?;
+        self.client.set_tenants(&self.name, &others).await
+    }
+
+    pub async fn count_all(&self, definition: &Definition) -> Result<u64> {
+        let count = self.count(definition).await;
+        lookup::warn_of_slow_counts(self.session, &self.client);
+        count
+    }
+
+    async fn count(&self, definition: &Definition) -> Result<u64> {
+        let counts = self.counts(definition).await?;
+        Ok(counts.iter().map(|(_, count)| count).sum())
+    }
+
+    /// The number of objects in each active tenant.
+    pub async fn counts(&self, definition: &Definition) -> Result<Vec<(Tenant, u64)>> {
+        if !definition.has_tenants()? {
+            // Without a node that is down, the count would be too low; reading the shards detects that.
+            Incarnation::of(&self.client, &self.name, definition).await?;
+            // GraphQL first: gRPC may reach another server if no object has shown that it is the same one.
+            let none = [Tenant::NONE];
+            let counts = self.client.counts_of(&self.name, &none).await?;
+            return Ok(none.into_iter().zip(counts).collect());
+        }
+        let active = active(&self.client.tenants(&self.name).await?);
+        let counts = self.client.counts_of(&self.name, &active).await?;
+        Ok(active.into_iter().zip(counts).collect())
+    }
+
+    /// Compares gRPC with REST in an active tenant before anything is sent over gRPC.
+    pub async fn confirm_grpc(&self) -> Result<()> {
+        let tenant = match self.definition.has_tenants()? {
+            true => {
+                let tenants = self.client.tenants(&self.name).await?;
+                active(&tenants).into_iter().next()
+            }
+            false => Some(Tenant::NONE),
+        };
+        match tenant {
+            Some(tenant) => {
+                lookup::confirm_grpc(self.session, &self.client, &self.name, &tenant).await
+            }
+            None => Ok(()),
+        }
+    }
+}

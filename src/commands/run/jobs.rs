@@ -1,0 +1,435 @@
+//! `jobs ls|show|resume|cancel|prune`: the jobs and runs in a state directory. Reads their states, not their journals.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::recorded::Recorded;
+use super::{RunState, RunStatus, is_verdict};
+use crate::commands::driver::checkpoint::{guarded, take_over};
+use crate::commands::driver::partitioned::Shares;
+use crate::commands::earlier::first_release;
+use crate::commands::request::{RestoreOptions, Work};
+use crate::commands::session::notes::{RUN, age};
+use crate::commands::session::server::{Server, Servers};
+use crate::commands::session::shares::{RUN_ID, SHARES};
+use crate::commands::session::{Running, Session};
+use crate::commands::{backup, check, clear, copy, restore};
+use crate::count::some_of;
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Plan};
+use crate::job::{JobId, JobKind};
+use crate::journal::checkpoint::Hold;
+use crate::journal::{Checkpoint, JobFolder, Listed, State, StateDir};
+
+/// All jobs, oldest first. Opens no journal.
+pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
+    state.jobs()
+}
+
+/// The job whose id starts with `id`; a few letters are usually enough.
+pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
+    let all = state.jobs()?;
+    let has_run_id = |job: &State| run_id_of(job).as_deref() == Some(id);
+    if let Some(job) = all
+        .iter()
+        .find(|it| it.state.as_ref().is_ok_and(has_run_id))
+    {
+        return Ok(job.id.clone());
+    }
+    let mut found: Vec<JobId> = all
+        .into_iter()
+        .map(|job| job.id)
+        .filter(|job| !id.is_empty() && job.as_str().starts_with(id))
+        .collect();
+    match (found.pop(), found.is_empty()) {
+        (Some(job), true) => Ok(job),
+        (Some(_), false) => Err(
+            Error::new(Kind::Usage, format!("several jobs begin with `{id}`"))
+                .with_hint("type more characters of the id"),
+        ),
+        (None, _) => Err(
+            Error::new(Kind::NotFound, format!("there is no job `{id}`"))
+                .with_hint("run `elysiactl jobs ls` for a list of jobs"),
+        ),
+    }
+}
+
+/// What an id names.
+pub(crate) enum Entry {
+    Job(JobId),
+    Run(Box<RunState>),
+}
+
+impl Entry {
+    /// The job whose id starts with `id`, or else the run.
+    pub fn find(jobs: &StateDir, id: &str) -> Result<Self> {
+        let error = match find_job(jobs, id) {
+            Err(error) if error.kind() == Kind::NotFound => error,
+            found => return found.map(Entry::Job),
+        };
+        let mut runs = jobs.run_ids()?;
+        runs.retain(|run| !id.is_empty() && run.as_str().starts_with(id));
+        let [run] = &runs[..] else {
+            return Err(error);
+        };
+        let found = RunState::read(jobs, run)?.ok_or(error)?;
+        Ok(Entry::Run(Box::new(found)))
+    }
+
+    /// What is left to do. Refuses what is done, or what another process works on.
+    pub fn to_resume(&self, jobs: &StateDir) -> Result<Recorded> {
+        match self {
+            Entry::Job(id) => Recorded::to_resume(jobs, &state_of_job(jobs, id)?),
+            Entry::Run(run) => Recorded::of_run(jobs, RunState::clone(run)),
+        }
+    }
+}
+
+/// The status of a run, in one word.
+pub(crate) fn status_of_run(
+    jobs: &StateDir,
+    run: &RunState,
+    listed: &[Listed],
+) -> Result<&'static str> {
+    Ok(match run.status(listed) {
+        _ if jobs.is_run_locked(&run.id)? => "running",
+        RunStatus::Unfinished => "unfinished",
+        RunStatus::Done => "done",
+        RunStatus::Failed => "failed",
+    })
+}
+
+/// Describes a run and its collections.
+pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -> Result<Plan> {
+    let mut plan = Plan::new(format!("run {}", run.id));
+    plan.field("run", &run.id)
+        .field("kind", run.kind)
+        .field("status", status_of_run(jobs, run, listed)?)
+        .field("started", run.started)
+        .field("server", &run.address)
+        .member("exit_code", run.exit_code);
+    if let Some(code) = run.exit_code {
+        plan.words("exit code", code);
+    }
+    let mut members = Vec::new();
+    for name in &run.collections {
+        let job = run.job_for(listed, name);
+        let found = job.and_then(|job| listed.iter().find(|it| it.id == job.job));
+        let (status, code) = (
+            found.map_or("not started", status),
+            job.and_then(State::last_exit_code),
+        );
+        let mut words = job.map_or(status.to_owned(), |job| {
+            format!("{status}, job {}", job.job)
+        });
+        words.extend(code.map(|code| format!(", exit code {code}")));
+        plan.words(format!("`{name}`"), words);
+        let job = job.map(|job| &job.job);
+        members.push(json!({"collection": name, "job": job, "status": status, "exit_code": code}));
+    }
+    plan.member("members", members)
+        .field("folder", folder_of_run(jobs, run).display());
+    Ok(plan)
+}
+
+/// The id of the run that a job belongs to.
+pub(crate) fn run_of(job: &State) -> Option<String> {
+    RUN.of(job).ok().flatten()
+}
+
+/// Describes the state of a job.
+pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
+    let state = match &listed.state {
+        Ok(state) => state,
+        Err(error) => return Err(Error::new(error.kind(), error.message().to_owned())),
+    };
+    let identity = &state.spec.identity;
+    let mut plan = Plan::new(format!("job {}", state.job));
+    for (name, value) in identity
+        .fields()
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
+    {
+        let name = if name == "job" { "kind" } else { name };
+        plan.field(name, value);
+    }
+    plan.member("data", identity.with_data)
+        .member("vectors", identity.with_vectors)
+        .member("merge", identity.merge)
+        .member("collections", identity.collections.clone())
+        .member("tenants", identity.tenants.clone())
+        .member("properties", identity.properties.clone());
+    if let Some(run) = run_of(state) {
+        plan.field("run", run);
+    }
+    if let Some((run_id, shares)) = RUN_ID.of(state)?.zip(SHARES.of(state)?) {
+        plan.field("run id", run_id).number("shares", shares.into());
+    }
+    plan.field("status", status(listed))
+        .field("phase", &state.stage);
+    plan.number("objects done", state.tally.accepted)
+        .number("objects rejected", state.tally.rejected);
+    if let Some(total) = state.total {
+        plan.number("objects total", total);
+    }
+    plan.number("batches", state.tally.batches)
+        .number("bytes", state.tally.bytes);
+    plan.number("retries", state.retries)
+        .number("repeated batches", state.repeats);
+    plan.field("started", &state.started)
+        .field("last change", &state.updated);
+    if let Some(address) = &state.address {
+        plan.field("server", address);
+    }
+    if let Some(reached) = &state.reached {
+        plan.field("address from", &reached.origin);
+        for (name, value) in [("grpc", &reached.grpc_url), ("profile", &reached.profile)] {
+            if let Some(value) = value {
+                plan.field(name, value);
+            }
+        }
+    }
+    if let Some(stopped) = &state.stopped {
+        let words = format!(
+            "{} (exit code {}): {}",
+            stopped.at, stopped.exit_code, stopped.message
+        );
+        let members =
+            json!({"at": stopped.at, "exit_code": stopped.exit_code, "message": stopped.message});
+        plan.typed("stopped", words, members);
+    }
+    if let Some(code) = state.exit_code {
+        plan.number("exit code", code.into());
+    }
+    for archive in &state.archives {
+        plan.field("archive", archive);
+    }
+    if let Some(last) = backup::kept_after(state)? {
+        plan.number("keep last", last.get().into());
+    }
+    plan.member("archives", state.archives.clone());
+    let owed = jobs.obligations_of(&state.job)?;
+    let mut owed: Vec<String> = owed.iter().map(ToString::to_string).collect();
+    let mut seen = std::collections::HashSet::new();
+    owed.retain(|change| seen.insert(change.clone()));
+    for change in &owed {
+        plan.field("unfinished change", change);
+    }
+    plan.member("unfinished_changes", owed);
+    plan.field("folder", folder_of(jobs, &state.job).display());
+    Ok(plan)
+}
+
+/// The status of a job, in one word.
+pub fn status(listed: &Listed) -> &'static str {
+    match &listed.state {
+        Err(_) => "unreadable",
+        Ok(state) if state.is_done && has_failed(state) => "failed",
+        Ok(state) if state.is_done => "done",
+        Ok(_) if listed.is_running => "running",
+        Ok(_) => "unfinished",
+    }
+}
+
+/// True for a job that was given up: no verdict has its exit code.
+fn has_failed(state: &State) -> bool {
+    state.exit_code.is_some_and(|code| !is_verdict(code))
+}
+
+/// The options that send the rejected objects of a finished restore again. With `force_schema`, differences of the
+/// definition are accepted.
+pub(crate) fn options_for_rejects(
+    session: &Session,
+    id: &JobId,
+    force_schema: bool,
+) -> Result<Vec<RestoreOptions>> {
+    let job = state_of_job(&session.state, id)?;
+    let mut all = match Recorded::of_job(&session.state, &job)?.request.work {
+        Work::Restore(all) => all,
+        _ => Vec::new(),
+    };
+    restore::for_rejects(session, id, &mut all)?;
+    all.iter_mut()
+        .for_each(|it| it.force_schema |= force_schema);
+    Ok(all)
+}
+
+/// The state of a job. Takes its lock for a moment.
+pub fn state_of_job(state: &StateDir, id: &JobId) -> Result<State> {
+    state.open_job(id)?.state()
+}
+
+/// Cancels a job: undoes its temporary changes, then deletes its unfinished archive and its folder. Collections are
+/// kept, unless `remove_target` is set and the job created the collection. A collection that cannot be identified as
+/// the job's is not changed; then the job and its obligations are kept.
+pub(crate) fn cancel<'a>(
+    session: &'a Session,
+    servers: &'a Servers,
+    id: &'a JobId,
+    remove_target: bool,
+) -> Running<'a, ()> {
+    Box::pin(async move {
+        let _hold = stop_elsewhere(session, &servers.main, id).await?;
+        let (folder, server) = (session.state.open_job(id)?, &servers.main);
+        let state = first_release::convert_job(&folder)?;
+        if state.is_done && folder.obligations()?.is_empty() {
+            let message = format!("job {id} is finished; there is nothing to cancel");
+            return Err(Error::new(Kind::Usage, message));
+        }
+        match state.spec.identity.kind {
+            JobKind::Backup => backup::cancel(session, server, folder).await,
+            JobKind::Restore if state.spec.identity.is_repair() => {
+                check::cancel(session, server, folder).await
+            }
+            JobKind::Restore => {
+                // A damaged request must not keep the job from being cancelled.
+                let archives = match Recorded::of_job(&session.state, &state)
+                    .map(|it| it.request.work)
+                {
+                    Ok(Work::Restore(all)) => all.into_iter().map(|it| it.archive).collect(),
+                    Ok(Work::Drill(all)) => all.into_iter().flat_map(|it| it.archives).collect(),
+                    _ => Vec::new(),
+                };
+                if state.spec.identity.is_drill() {
+                    return restore::drill::cancel(session, server, folder, &archives).await;
+                }
+                restore::cancel(session, server, folder, &archives, remove_target).await
+            }
+            JobKind::Clear => clear::cancel(session, server, folder).await,
+            JobKind::Copy => {
+                copy::cancel(session, servers.source()?, server, folder, remove_target).await
+            }
+        }
+    })
+}
+
+/// Takes a job with a checkpoint from the processes that may still work on it or on its shares.
+async fn stop_elsewhere(session: &Session, server: &Server, id: &JobId) -> Result<Option<Hold>> {
+    let checkpoint = session.state.checkpoint();
+    let Some((checkpoint, log)) = checkpoint.and_then(|it| Some((it, it.log_of_job(id)?))) else {
+        return Ok(None);
+    };
+    let (server, job) = (guarded(session, server)?, state_of_job(&session.state, id)?);
+    if job.is_done && session.state.obligations_of(id)?.is_empty() {
+        return Ok(None);
+    }
+    if let Some(shares) = Shares::of(checkpoint, &job)? {
+        shares.cancel(session, &server).await?;
+    }
+    take_over(session, checkpoint, &log).await
+}
+
+/// Ends a run whose jobs are cancelled. A run with another unfinished job, or one that is done, stays.
+pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
+    let (id, listed) = (&run.id, session.state.jobs()?);
+    if run.members(&listed).any(|job| !job.is_done) {
+        let note = format!(
+            "run {id} has other unfinished jobs; `elysiactl jobs cancel {id}` cancels all of them"
+        );
+        session.reporter.event(&Event::Note(&note));
+    } else if run.status(&listed) != RunStatus::Done {
+        session.state.open_run(id)?.remove()?;
+        let left = run
+            .collections
+            .iter()
+            .filter(|name| run.job_for(&listed, name).is_none());
+        let left: Vec<&str> = left.map(String::as_str).collect();
+        let mut note = format!("run {id} is cancelled");
+        if !left.is_empty() {
+            note += &format!("; not done: {}", some_of(&left));
+        }
+        session.reporter.event(&Event::Note(&note));
+    }
+    Ok(())
+}
+
+/// The result of `jobs prune`.
+#[derive(Debug, Default)]
+pub struct Pruned {
+    /// The jobs that were removed, or would be.
+    pub removed: Vec<JobId>,
+    /// The jobs that could not be read or removed, with the reasons.
+    pub refused: Vec<(JobId, Error)>,
+}
+
+/// Removes finished jobs and runs that are older than `older_than`, never unfinished ones. The jobs of an unfinished run
+/// stay, because they tell what it has done. Continues after a job that cannot be read or removed.
+pub fn prune_jobs(state: &StateDir, older_than: Duration, is_dry_run: bool) -> Result<Pruned> {
+    let mut pruned = Pruned::default();
+    let (all, mut kept_runs) = (state.jobs()?, Vec::new());
+    for run in RunState::all(state)? {
+        let is_open = run.status(&all) == RunStatus::Unfinished || state.is_run_locked(&run.id)?;
+        if is_open || age(run.started) < older_than {
+            kept_runs.push(run);
+        } else if !is_dry_run {
+            state.open_run(&run.id)?.remove()?;
+        }
+    }
+    for listed in all {
+        if listed
+            .state
+            .as_ref()
+            .is_ok_and(|job| kept_runs.iter().any(|run| run.has(job)))
+        {
+            continue;
+        }
+        let id = listed.id.clone();
+        match prune_job(state, listed, older_than, is_dry_run) {
+            Ok(true) => pruned.removed.push(id),
+            Ok(false) => {}
+            // For example, a job with obligations.
+            Err(error) => pruned.refused.push((id, error)),
+        }
+    }
+    Ok(pruned)
+}
+
+fn prune_job(
+    state: &StateDir,
+    listed: Listed,
+    older_than: Duration,
+    is_dry_run: bool,
+) -> Result<bool> {
+    let job = listed.state?;
+    if !job.is_done || listed.is_running || age(job.started_at()?) < older_than {
+        return Ok(false);
+    }
+    let id = &listed.id;
+    if let Some(block) = state.obligations_of(id)?.iter().find(|it| it.may_stay()) {
+        return Err(Error::new(
+            Kind::Mismatch,
+            format!("{block}; `elysiactl jobs cancel {id}` allows them again"),
+        ));
+    }
+    if !is_dry_run {
+        forget(state, &listed.id)?;
+    }
+    Ok(true)
+}
+
+fn forget(state: &StateDir, id: &JobId) -> Result<()> {
+    let folder: JobFolder = state.open_job(id)?;
+    folder.remove()
+}
+
+/// Where a job is kept: its folder, or its log in the checkpoint.
+fn folder_of(jobs: &StateDir, id: &JobId) -> PathBuf {
+    let in_checkpoint = |it: &Arc<Checkpoint>| Some(it.storage().path(&it.log_of_job(id)?));
+    let log = jobs.checkpoint().and_then(in_checkpoint);
+    log.unwrap_or_else(|| jobs.folder(id))
+}
+
+fn folder_of_run(jobs: &StateDir, run: &RunState) -> PathBuf {
+    match jobs.checkpoint() {
+        Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_of(&run.key)),
+        None => jobs.run_folder(&run.id),
+    }
+}
+
+/// The value of `--run-id`, if the job is partitioned.
+pub(crate) fn run_id_of(job: &State) -> Option<String> {
+    RUN_ID.of(job).ok().flatten()
+}

@@ -1,0 +1,175 @@
+//! Finds what the user has asked for from the id of a job or a run. It knows no verb's options.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use super::{NamedBy, RunState, RunStatus};
+use crate::commands::live::identity;
+use crate::commands::request::{self, Limits, Needs, Request, Work};
+use crate::commands::run::released_jobs::work_of;
+use crate::commands::session::notes::age;
+use crate::commands::{backup, copy, restore};
+use crate::error::{Error, Kind, Result};
+use crate::job::{JobId, JobKind};
+use crate::journal::{Reached, State, StateDir};
+
+/// How a job or a run has reached one of its servers.
+pub(crate) struct Endpoint {
+    pub id: JobId,
+    /// `None` for a job of a program that does not record it.
+    pub reached: Option<Reached>,
+    pub address: Option<String>,
+}
+
+impl Endpoint {
+    /// The only server of a job, or the target of a copy.
+    pub fn of(job: &State) -> Self {
+        Endpoint {
+            id: job.job.clone(),
+            reached: job.reached.clone(),
+            address: job.address.clone(),
+        }
+    }
+
+    /// The source of a copy; `None` for other jobs.
+    pub fn source_of(job: &State) -> Result<Option<Self>> {
+        let is_copy = job.spec.identity.kind == JobKind::Copy;
+        let state = is_copy.then(|| identity::as_source(job)).transpose()?;
+        Ok(state.as_ref().map(Endpoint::of))
+    }
+}
+
+/// The request of a job or a run, and where it was carried out.
+pub(crate) struct Recorded {
+    pub request: Request,
+    pub main: Endpoint,
+    pub source: Option<Endpoint>,
+    pub needs: Needs,
+    /// False if somebody else could have written the request. Nothing in it may then start a program.
+    pub is_trusted: bool,
+    run: Option<RunState>,
+}
+
+impl Recorded {
+    /// What is left to do of a job: the whole run, if it belongs to one. Refuses what cannot be resumed now.
+    pub fn to_resume(jobs: &StateDir, job: &State) -> Result<Self> {
+        let id = &job.job;
+        if let Some(run) = RunState::of_job(jobs, job)?
+            && run.status(&jobs.jobs()?) != RunStatus::Done
+        {
+            let mut recorded = Recorded::of_run(jobs, run)?;
+            recorded.is_trusted &= is_own(&jobs.folder(id));
+            return Ok(recorded);
+        }
+        check_resumable(job)?;
+        Recorded::of_job(jobs, job)
+    }
+
+    /// The request of a run that has something left to do.
+    pub fn of_run(jobs: &StateDir, run: RunState) -> Result<Self> {
+        let id = &run.id;
+        // Refuses a run that another process works on.
+        let _locked = jobs.open_run(id)?;
+        if run.status(&jobs.jobs()?) == RunStatus::Done {
+            let message = format!("run {id} is done; there is nothing to resume");
+            return Err(Error::new(Kind::Usage, message));
+        }
+        let folder = jobs.run_folder(id);
+        let request = Request::load(&folder, |name| jobs.read_of_run(id, name))?;
+        let mut request = request.ok_or_else(|| {
+            Error::new(
+                Kind::JournalDamaged,
+                format!("the request of run {id} is missing"),
+            )
+            .with_hint("run the first command again with --resume")
+        })?;
+        // A confirmation in advance does not hold for what the collections contain days later.
+        request.is_forced &= age(run.started) <= request.limits.resume_within;
+        Ok(Recorded {
+            needs: request.work.needs(),
+            request,
+            main: Endpoint {
+                id: id.clone(),
+                reached: run.reached.clone(),
+                address: Some(run.address.clone()),
+            },
+            source: None,
+            is_trusted: is_own(&folder),
+            run: Some(run),
+        })
+    }
+
+    /// The request of a single job, finished or not, with what any of its runs has asked for.
+    pub fn of_job(jobs: &StateDir, job: &State) -> Result<Self> {
+        let folder = jobs.folder(&job.job);
+        let mut request = match Request::load(&folder, |name| jobs.read_about(&job.job, name))? {
+            Some(request) => request,
+            None => {
+                let limits = Limits {
+                    tuning: job.spec.tuning.clone(),
+                    ..Limits::default()
+                };
+                Request::new(work_of(jobs, job)?, limits)
+            }
+        };
+        match &mut request.work {
+            Work::Backup(all) => all
+                .iter_mut()
+                .try_for_each(|it| backup::with_noted_wishes(it, job))?,
+            Work::Restore(all) => {
+                all.iter_mut()
+                    .for_each(|it| restore::with_noted_wishes(it, job));
+                restore::with_own_rejects(jobs, job, all)?;
+            }
+            Work::Copy(all) => (0..)
+                .zip(all)
+                .try_for_each(|(member, it)| copy::with_noted_wishes(it, member, job))?,
+            Work::Drill(_) | Work::Repair(_) => {}
+            Work::Clear(_) => {
+                request.is_forced &= age(job.started_at()?) <= request.limits.resume_within
+            }
+        }
+        let (mut needs, identity) = (request.work.needs(), &job.spec.identity);
+        if identity.merge {
+            // The archives of a restore are not open yet, and they may name its collections.
+            needs.destroyed = identity.targets().map(str::to_owned).collect();
+        }
+        Ok(Recorded {
+            needs,
+            request,
+            main: Endpoint::of(job),
+            source: Endpoint::source_of(job)?,
+            is_trusted: is_own(&folder),
+            run: None,
+        })
+    }
+
+    /// How the user has named the work.
+    pub fn named(&self) -> NamedBy<'_> {
+        self.run.as_ref().map_or(NamedBy::Job, NamedBy::Run)
+    }
+}
+
+/// Refuses a job that is done, and one whose reader is gone.
+pub(crate) fn check_resumable(job: &State) -> Result<()> {
+    let id = &job.job;
+    if job.is_done {
+        let message = format!("job {id} is done; there is nothing to resume");
+        return Err(Error::new(Kind::Usage, message));
+    }
+    if backup::is_piped(job) {
+        let message = format!("job {id} wrote to standard output and cannot be resumed");
+        let hint = format!("run `elysiactl jobs cancel {id}`, then start the backup again");
+        return Err(Error::new(Kind::Usage, message).with_hint(hint));
+    }
+    Ok(())
+}
+
+/// True if the folder and the request in it belong to this user, and nobody else may write to them.
+fn is_own(folder: &Path) -> bool {
+    let user = rustix::process::geteuid().as_raw();
+    [folder, &folder.join(request::FILE)].iter().all(|path| {
+        fs::metadata(path).is_ok_and(|found| found.uid() == user && found.mode() & 0o022 == 0)
+    })
+}

@@ -1,0 +1,199 @@
+//! The options of a job without a `request.json`, as far as its state tells them. The names here are those that the
+//! releases wrote.
+
+use std::path::PathBuf;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::archive::{Format, Reading};
+use crate::commands::live::source::Inactive;
+use crate::commands::receiver::{Reshape, decode_definitions};
+use crate::commands::request::{
+    BackupOptions, BlockedUntil, ClearInactive, ClearMethod, ClearOptions, CopyOptions, Labels,
+    RestoreOptions, Work,
+};
+use crate::commands::session::subset::Subset;
+use crate::error::{Error, Kind, Result};
+use crate::format::Codec;
+use crate::job::{Identity, JobKind};
+use crate::journal::{Flag, Note, State, StateDir};
+use crate::model::{CollectionName, Definition, IdSet};
+
+/// What the job does. Its notes have further wishes, as those of every job.
+pub(in crate::commands) fn work_of(jobs: &StateDir, job: &State) -> Result<Work> {
+    let (identity, subset) = (&job.spec.identity, subset(jobs, job)?);
+    Ok(match identity.kind {
+        JobKind::Backup => Work::Backup(vec![backup(identity, subset)?]),
+        JobKind::Restore => Work::Restore(restores(jobs, job, &subset)?),
+        JobKind::Copy => Work::Copy(copies(identity, &subset)?),
+        JobKind::Clear => Work::Clear(vec![clear(identity, subset)?]),
+    })
+}
+
+fn subset(jobs: &StateDir, job: &State) -> Result<Subset> {
+    let identity = &job.spec.identity;
+    let ids = identity.setting(Identity::IDS).map(|_| {
+        let ids = jobs
+            .ids_of(&job.job)?
+            .as_deref()
+            .and_then(IdSet::from_bytes);
+        ids.ok_or_else(|| damaged(format!("the ids that job {} recorded are missing", job.job)))
+    });
+    Ok(Subset {
+        filter: identity.filter.clone(),
+        ids: ids.transpose()?,
+        may_lack_ids: false,
+        properties: identity.properties.clone(),
+    })
+}
+
+fn inactive(identity: &Identity) -> Inactive {
+    match identity.setting("inactive tenants") {
+        None => Inactive::Refuse,
+        Some("activated" | "woken") => Inactive::Activate,
+        Some(_) => Inactive::Skip,
+    }
+}
+
+fn backup(identity: &Identity, subset: Subset) -> Result<BackupOptions> {
+    let text = |name: &str| identity.setting(name).unwrap_or_default().to_owned();
+    Ok(BackupOptions {
+        format: Format::parse(&identity.format)?,
+        codec: Codec::parse(&identity.compression)?,
+        schema_only: !identity.with_data,
+        skip_vectors: !identity.with_vectors,
+        tenants: identity.tenants.clone(),
+        inactive: inactive(identity),
+        subset,
+        is_group_readable: identity.setting("readers").is_some(),
+        block_writes: identity.setting("writes").map(|_| BlockedUntil::Read(None)),
+        labels: Labels {
+            tags: text("tags")
+                .split_terminator(',')
+                .map(str::to_owned)
+                .collect(),
+            note: text("note"),
+            cluster: text("cluster label"),
+        },
+        ..BackupOptions::new(CollectionName::parse(&identity.source)?, &identity.target)
+    })
+}
+
+/// One of several archives, with the new name of its collection.
+#[derive(Deserialize)]
+struct NamedArchive {
+    archive: PathBuf,
+    name: Option<String>,
+}
+
+fn restores(jobs: &StateDir, job: &State, subset: &Subset) -> Result<Vec<RestoreOptions>> {
+    let identity = &job.spec.identity;
+    let archives = match Note::<String>::named("archives").of(job)? {
+        Some(archives) => decode(&archives)?,
+        None => vec![NamedArchive {
+            archive: PathBuf::from(&identity.source),
+            name: Some(identity.target.clone())
+                .filter(|name| identity.collections != [name.clone()]),
+        }],
+    };
+    let reading: Reading = identity
+        .setting("reading")
+        .map(decode)
+        .transpose()?
+        .unwrap_or_default();
+    // The changed definitions are recorded, not the user's changes.
+    let changed = jobs.read_about(&job.job, "definition.json")?;
+    let mut definitions = match changed.filter(|_| identity.setting("definition").is_some()) {
+        Some(text) => {
+            decode_definitions(String::from_utf8_lossy(&text).into(), identity)?.into_iter()
+        }
+        None => Vec::new().into_iter(),
+    };
+    let mut archived = identity
+        .collections
+        .iter()
+        .map(|name| CollectionName::parse(name));
+    let options = |NamedArchive { archive, name }| {
+        let schema = definitions.next().map(Definition::parse).transpose()?;
+        Ok(RestoreOptions {
+            name: name.as_deref().map(CollectionName::parse).transpose()?,
+            skip_data: !identity.with_data,
+            skip_vectors: !identity.with_vectors,
+            skip_references: identity.setting("references").is_some(),
+            tenants: identity.tenants.clone(),
+            subset: subset.clone(),
+            merge: identity.merge,
+            on_conflict: identity.conflict,
+            force_schema: Flag::named("force schema").is_in(job),
+            reading: Reading {
+                definitions: Vec::from_iter(schema.clone()),
+                collections: Vec::from_iter(archived.next().transpose()?),
+                ..reading.clone()
+            },
+            reshape: Reshape {
+                schema,
+                ..Reshape::default()
+            },
+            // The job exists, so the user has confirmed its cost.
+            revectorize: true,
+            ..RestoreOptions::new(archive)
+        })
+    };
+    archives.into_iter().map(options).collect()
+}
+
+fn copies(identity: &Identity, subset: &Subset) -> Result<Vec<CopyOptions>> {
+    let options = |(source, target)| {
+        Ok(CopyOptions {
+            tenants: identity.tenants.clone(),
+            inactive: inactive(identity),
+            subset: subset.clone(),
+            skip_vectors: !identity.with_vectors,
+            skip_references: identity.setting("references").is_some(),
+            merge: identity.merge,
+            on_conflict: identity.conflict,
+            reshape_hash: identity.setting("definition").map(str::to_owned),
+            ..CopyOptions::new(
+                CollectionName::parse(source)?,
+                CollectionName::parse(target)?,
+            )
+        })
+    };
+    identity
+        .source
+        .split(", ")
+        .zip(identity.targets())
+        .map(options)
+        .collect()
+}
+
+/// The backup before the clear is already done.
+fn clear(identity: &Identity, subset: Subset) -> Result<ClearOptions> {
+    Ok(ClearOptions {
+        delete_schema: identity.setting("definition").is_some(),
+        method: identity
+            .setting("method")
+            .map_or(Ok(ClearMethod::Auto), ClearMethod::parse)?,
+        tenants: identity.tenants.clone(),
+        subset,
+        inactive: match identity.setting("inactive tenants") {
+            None => ClearInactive::Refuse,
+            Some("activated") => ClearInactive::Activate,
+            Some("left as they are") => ClearInactive::Skip,
+            Some(_) => ClearInactive::Delete,
+        },
+        with_new: identity.setting("new objects").is_some(),
+        block_writes: identity.setting("writes").is_some(),
+        ..ClearOptions::new(CollectionName::parse(&identity.source)?)
+    })
+}
+
+fn decode<T: DeserializeOwned>(text: &str) -> Result<T> {
+    serde_json::from_str(text)
+        .map_err(|cause| damaged("the job's record of its archives is damaged").with_cause(cause))
+}
+
+fn damaged(message: impl Into<String>) -> Error {
+    Error::new(Kind::JournalDamaged, message).with_hint("pass --restart to start over")
+}

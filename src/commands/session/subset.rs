@@ -1,0 +1,192 @@
+//! The part of a collection or of an archive that the user selects, in addition to tenants: `--where`, `--ids` and
+//! `--property`.
+//!
+//! [`Subset`] is what was typed. A job records it, and the header of an archive names it. [`Subset::selection`] checks it
+//! against a definition and turns it into the [`Selection`] that is applied to every page.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::count::grouped;
+use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
+use crate::job::{Identity, Tally};
+use crate::model::{Definition, Filter, IdSet, closest};
+use crate::pipe::Selection;
+use crate::weaviate::with_properties;
+
+/// What the user selects; the default is everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Subset {
+    /// Only objects that match this filter.
+    pub filter: Option<String>,
+    /// Only objects with these ids.
+    #[serde(skip)]
+    pub ids: Option<IdSet>,
+    /// True if it does not matter that some ids do not exist, as before a clear.
+    pub may_lack_ids: bool,
+    /// Only these properties; empty means all.
+    pub properties: Vec<String>,
+}
+
+impl Subset {
+    /// True if some objects may be left out.
+    pub fn selects_objects(&self) -> bool {
+        self.filter.is_some() || self.ids.is_some()
+    }
+
+    /// Checks the names and values against a definition, and returns the selected part.
+    pub(crate) fn selection(&self, definition: &Definition) -> Result<Selection> {
+        self.check_properties(definition)?;
+        let filter = self.filter.as_ref().map(|text| {
+            let filter = Filter::new(text, definition);
+            filter.map_err(|error| error.within("--where"))
+        });
+        Ok(Selection {
+            ids: self.ids.clone(),
+            filters: filter.transpose()?.into_iter().collect(),
+            properties: self.property_names(),
+            ..Selection::default()
+        })
+    }
+
+    fn property_names(&self) -> Option<BTreeSet<String>> {
+        let names = self.properties.iter().cloned();
+        (!self.properties.is_empty()).then(|| names.collect())
+    }
+
+    pub(crate) fn check_properties(&self, definition: &Definition) -> Result<()> {
+        let there = definition.properties()?;
+        let names = || there.iter().map(|property| property.name.as_str());
+        let is_missing = |name: &&String| !names().any(|there| there == name.as_str());
+        if let Some(missing) = self.properties.iter().find(is_missing) {
+            let hint = match closest(missing, names()) {
+                Some(meant) => format!("did you mean `{meant}`?"),
+                None => format!(
+                    "the properties are: {}",
+                    names().collect::<Vec<_>>().join(", ")
+                ),
+            };
+            let what = format!("--property: there is no property `{missing}`");
+            return Err(Error::new(Kind::NotFound, what)
+                .with_kept("nothing was changed")
+                .with_hint(hint));
+        }
+        let value = definition.value()?;
+        let expiry = value
+            .pointer("/objectTtlConfig/deleteOn")
+            .and_then(Value::as_str);
+        let is_left_out = |name: &&str| !self.properties.iter().any(|selected| selected == name);
+        let expiry = expiry.filter(|name| names().any(|there| there == *name));
+        match expiry
+            .filter(is_left_out)
+            .filter(|_| !self.properties.is_empty())
+        {
+            Some(name) => Err(Error::new(
+                Kind::Usage,
+                format!("--property leaves out `{name}`, which determines when the objects expire"),
+            )
+            .with_kept("nothing was changed")
+            .with_hint(format!("add `{name}` to --property"))),
+            None => Ok(()),
+        }
+    }
+
+    /// The definition with only the selected properties.
+    pub(crate) fn narrow(&self, definition: Definition) -> Result<Definition> {
+        match self.property_names() {
+            Some(names) => with_properties(&definition, &names),
+            None => Ok(definition),
+        }
+    }
+
+    /// The identity of a job with this selection.
+    pub(crate) fn identify(&self, identity: Identity) -> Identity {
+        let mut settings = identity.settings;
+        let ids = self.ids.as_ref();
+        settings.extend(ids.map(|ids| (Identity::IDS.to_owned(), words_of(ids))));
+        Identity {
+            filter: self.filter.clone(),
+            properties: self.properties.clone(),
+            settings,
+            ..identity
+        }
+    }
+
+    /// Adds the selection to a plan. `all` objects are read, and `selected` of them match, if they were counted.
+    pub(crate) fn describe(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
+        match selected {
+            _ if !self.selects_objects() => plan.number("objects", all),
+            None => {
+                let words = format!("those of {} that are selected", grouped(all));
+                plan.words("objects", words)
+            }
+            Some(selected) => {
+                let words = format!("{} of {}", grouped(selected), grouped(all));
+                plan.typed("objects", words, selected)
+            }
+        };
+        if self.selects_objects() {
+            plan.member("objects_to_read", all);
+        }
+        if let Some(filter) = &self.filter {
+            plan.field("where", filter);
+        }
+        if let Some(ids) = &self.ids {
+            plan.number("ids", ids.len() as u64);
+        }
+        if !self.properties.is_empty() {
+            let names = self.properties.clone();
+            plan.typed("properties selected", names.join(", "), names);
+        }
+    }
+
+    /// What was selected, for the report. `found` is the number of selected objects.
+    pub(crate) fn sentences(&self, found: u64) -> Vec<String> {
+        let ids = self.ids.as_ref().map(|ids| match ids.len() {
+            1 => " with the given id".to_owned(),
+            count => format!(" with one of the {} given ids", grouped(count as u64)),
+        });
+        let filter = self.filter.as_ref();
+        let filter = filter.map(|filter| format!(" that match `{filter}`"));
+        let which: String = ids.into_iter().chain(filter).collect();
+        let objects = (!which.is_empty()).then(|| format!("objects{which}: {}", grouped(found)));
+        let properties = (!self.properties.is_empty()).then(|| {
+            format!(
+                "only these properties were selected: {}",
+                self.properties.join(", ")
+            )
+        });
+        objects.into_iter().chain(properties).collect()
+    }
+
+    /// The ids that must exist. With a filter, an object may exist and not be selected.
+    pub(crate) fn required_ids(&self) -> Option<&IdSet> {
+        self.ids
+            .as_ref()
+            .filter(|_| self.filter.is_none() && !self.may_lack_ids)
+    }
+
+    /// A sentence about ids that do not exist. Where an id can occur more than once, as in several tenants, the number of
+    /// objects does not show that, and the caller has counted the `distinct` ids.
+    pub(crate) fn missing_ids(&self, objects: Tally, distinct: Option<u64>) -> Option<String> {
+        let ids = self.required_ids()?;
+        let found = (objects.accepted + objects.rejected).min(distinct.unwrap_or(u64::MAX));
+        let missing = (ids.len() as u64).checked_sub(found)?;
+        (missing > 0).then(|| {
+            let all = grouped(ids.len() as u64);
+            format!("ids without an object: {} of {all}", grouped(missing))
+        })
+    }
+
+    /// The ids as the header of an archive names them; empty without ids.
+    pub(crate) fn ids_words(&self) -> String {
+        self.ids.as_ref().map(words_of).unwrap_or_default()
+    }
+}
+
+/// The number of ids and their hash.
+fn words_of(ids: &IdSet) -> String {
+    format!("{} ({})", grouped(ids.len() as u64), ids.hash())
+}
