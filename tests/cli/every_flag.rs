@@ -38,16 +38,16 @@ const NOT_RESUMED: &[(&str, &str)] = &[
     ("state-dir", "the printed command has it"),
     (
         "run at use-archive exclude cluster-label",
-        "a restore chooses archives by them, whose paths the job records; see tests/recovery",
+        "a restore chooses archives by them, whose paths the job records; see tests/commands/recovery",
     ),
     (
         "with-access new-keys-to",
-        "they need a server with roles; see tests/drill",
+        "they need a server with roles; see tests/commands/drill",
     ),
     ("retry-rejects", "needs an earlier job; see `rejects`"),
     (
         "checkpoint partition run-id",
-        "they say where the job is; see tests/machines",
+        "they say where the job is; see tests/faults/machines",
     ),
 ];
 

@@ -625,8 +625,8 @@ fn one_replica_causes_no_request_about_replicas() {
         world
             .sandbox
             .count(SEARCH_BY_DRY_RUN.0, SEARCH_BY_DRY_RUN.1),
-        1,
-        "only the flush of the target"
+        2,
+        "only the flushes of the target, before the block and during it"
     );
 }
 

@@ -1,6 +1,6 @@
 //! From one real Weaviate to another, of another version perhaps. Ignored unless asked for, because it needs two:
 //! `ELYSIACTL_TEST_URL=http://127.0.0.1:8080 ELYSIACTL_TEST_TARGET_URL=http://127.0.0.1:8090 \
-//!  cargo test --test across -- --include-ignored`
+//!  cargo test --test formats across:: -- --include-ignored`
 //!
 //! Only collections whose names begin with `ElysiactlLive` are made and removed.
 

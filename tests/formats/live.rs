@@ -1,5 +1,5 @@
 //! The round trips against a real Weaviate. Ignored unless asked for, because they need one:
-//! `ELYSIACTL_TEST_URL=http://127.0.0.1:8080 cargo test --test live -- --include-ignored`
+//! `ELYSIACTL_TEST_URL=http://127.0.0.1:8080 cargo test --test formats live:: -- --include-ignored`
 //!
 //! Only collections whose names begin with `ElysiactlLive` are made and removed.
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Records what a real server answers about roles and users, and to vector searches, for tests/conformance.
+"""Records what a real server answers about roles and users, and to vector searches, for tests/project/conformance.
 
-    tests/scripts/record_exchanges.py access http://127.0.0.1:8080 ROOT_KEY > tests/conformance/exchanges/access.jsonl
+    tests/scripts/record_exchanges.py access http://127.0.0.1:8080 ROOT_KEY > tests/project/conformance/exchanges/access.jsonl
 
 The server must be empty. For `access` it needs RBAC and database users, for `no_access` and `nearest` neither.
 """

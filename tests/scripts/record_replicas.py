@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Records what a stale replica of a real cluster answers, for tests/conformance/replicas.rs.
+"""Records what a stale replica of a real cluster answers, for tests/project/conformance/replicas.rs.
 
-    tests/scripts/record_replicas.py ./weaviate > tests/conformance/exchanges/replicas.jsonl
+    tests/scripts/record_replicas.py ./weaviate > tests/project/conformance/exchanges/replicas.jsonl
 
 A line is an exchange with a node, or says that a node goes down or returns.
 """

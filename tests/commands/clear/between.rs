@@ -9,7 +9,7 @@ use elysiactl::sandbox::{Activity, Settings, When};
 use elysiactl::weaviate::Connection;
 use support::status;
 
-use crate::fixture::{CREATION, ClearFixture, DELETION, NAME, NEXT_SECOND, OBJECTS};
+use crate::clear::fixture::{CREATION, ClearFixture, DELETION, NAME, NEXT_SECOND, OBJECTS};
 
 /// The job stops right before the deletion, or right before the creation.
 const BEFORE_DELETION: ((&str, &str), u64) = (DELETION, 1);
@@ -43,7 +43,7 @@ async fn a_resume_does_not_delete_a_collection_that_an_application_recreated() {
             // Its objects are only two milliseconds newer.
             fixture.store().advance_clock(Duration::from_millis(2));
             match fixture.store().collections().is_empty() && shape[1] != "{}" {
-                true => crate::fixture::make_with_tenants(fixture.store()),
+                true => crate::clear::fixture::make_with_tenants(fixture.store()),
                 false => fixture.recreated_by_an_application(),
             }
             let theirs = fixture.store().dump(NAME);
@@ -268,7 +268,7 @@ async fn a_deleted_collection_is_not_recreated_on_another_server() {
         .await
         .unwrap();
     assert_eq!(fixture.clear().await.unwrap().exit_code, 0);
-    assert_eq!(crate::fixture::shape(away.store()), shape);
+    assert_eq!(crate::clear::fixture::shape(away.store()), shape);
     assert!(first.collections().is_empty());
     assert_eq!(
         commands::prune_jobs(&fixture.state(), Duration::ZERO, false)
@@ -336,7 +336,7 @@ async fn a_clear_starts_over_if_its_archive_lacks_new_objects() {
 async fn an_interrupted_clear_of_inactive_tenants_can_be_cancelled_or_restarted() {
     for is_cancelled in [true, false] {
         let store = elysiactl::sandbox::Store::new();
-        crate::fixture::make_with_tenants(&store);
+        crate::clear::fixture::make_with_tenants(&store);
         for tenant in ["a", "c"] {
             store.set_activity(NAME, tenant, Activity::Cold);
         }

@@ -7,7 +7,7 @@ use elysiactl::weaviate::Transport;
 use serde_json::json;
 use support::{post, status};
 
-use crate::fixture::{ClearFixture, NAME, NEXT_SECOND, OBJECTS, filled, make_with_tenants};
+use crate::clear::fixture::{ClearFixture, NAME, NEXT_SECOND, OBJECTS, filled, make_with_tenants};
 
 const BATCHES: (&str, &str) = ("DELETE", "/v1/batch/objects");
 const ONE: (&str, &str) = ("DELETE", "/v1/objects/Article/");

@@ -7,7 +7,7 @@ use elysiactl::commands::ClearMethod;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Store, sample_definition};
 
-use crate::fixture::{ClearFixture, DELETION, NAME};
+use crate::clear::fixture::{ClearFixture, DELETION, NAME};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collection_created_during_the_downtime_is_never_deleted() {

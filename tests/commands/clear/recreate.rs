@@ -6,7 +6,9 @@ use elysiactl::sandbox::{Fault, Settings, Store, When, sample_definition};
 use serde_json::json;
 use support::{clear_request, status};
 
-use crate::fixture::{CREATION, ClearFixture, DELETION, NAME, OBJECTS, filled, make_with_tenants};
+use crate::clear::fixture::{
+    CREATION, ClearFixture, DELETION, NAME, OBJECTS, filled, make_with_tenants,
+};
 
 const LOST: [Fault; 4] = [
     Fault::ResetBefore,

@@ -7,7 +7,7 @@ use elysiactl::format::Codec;
 use elysiactl::sandbox::Activity;
 use serde_json::{Value, json};
 
-use crate::fixture::*;
+use crate::diff::fixture::*;
 
 const LAYOUTS: [(Format, Codec); 3] = [
     (Format::Json, Codec::None),

@@ -3,7 +3,7 @@
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, Rule, Store, When};
 
-use crate::fixture::*;
+use crate::diff::fixture::*;
 
 /// `One` with 3,000 objects in several pages, which a test compares with itself.
 async fn large() -> DiffFixture {

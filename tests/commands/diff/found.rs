@@ -6,7 +6,7 @@ use elysiactl::format::Part;
 use elysiactl::sandbox::{Activity, Store};
 use serde_json::json;
 
-use crate::fixture::*;
+use crate::diff::fixture::*;
 
 #[track_caller]
 fn object_of(found: &Comparison) -> (String, Change, Vec<Part>) {

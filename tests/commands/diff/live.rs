@@ -10,7 +10,7 @@ use elysiactl::sandbox::{Activity, ObjectFault, RequestInfo, Snapshot};
 use serde_json::{Value, json};
 use support::{backup_request, post, restore_request};
 
-use crate::fixture::*;
+use crate::diff::fixture::*;
 
 async fn against_live(fixture: &DiffFixture, path: &Path, name: &str) -> Comparison {
     verify_live(&fixture.session(), path, &fixture.live(name), false, 10)

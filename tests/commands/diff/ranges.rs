@@ -10,7 +10,7 @@ use elysiactl::sandbox::{Activity, Store};
 use serde_json::{Value, json};
 use support::backup_request;
 
-use crate::fixture::*;
+use crate::diff::fixture::*;
 
 /// Enough for three ranges.
 const OBJECTS: u32 = 6_000;

@@ -6,7 +6,7 @@ use elysiactl::format::{Codec, Part};
 use elysiactl::sandbox::Store;
 use serde_json::{Value, json};
 
-use crate::fixture::*;
+use crate::diff::fixture::*;
 
 /// `One` refers to itself and to `Person`, `Two` to itself and to `Person2`. Each object has three references in `by`,
 /// two of them to the same object.

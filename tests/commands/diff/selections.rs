@@ -13,7 +13,7 @@ use elysiactl::sandbox::{Activity, Rule, When};
 use serde_json::{Value, json};
 use support::{backup_request, rest, restore_request, unavailable};
 
-use crate::fixture::*;
+use crate::diff::fixture::*;
 
 /// Backs up these tenants of `One` with `--verify`.
 async fn try_back_up(fixture: &DiffFixture, tenants: &[&str], folder: &str) -> Result<Outcome> {
@@ -87,7 +87,7 @@ async fn an_archive_of_an_earlier_version_is_compared_with_its_selected_tenants(
     let fixture = DiffFixture::with_tenants().await;
     for name in ["pattern.json", "names.json"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("tests/diff/earlier")
+            .join("tests/commands/diff/earlier")
             .join(name);
         assert_identical(&against(&fixture, &path, false).await.unwrap(), 20);
         changes_are_found(&fixture, &path, "a", "b").await;

@@ -10,7 +10,7 @@ use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Rule, Store, When};
 use serde_json::{Value, json};
 
-use crate::fixture::*;
+use crate::diff::fixture::*;
 
 const TENANTS: u32 = 70;
 /// More objects than fit into one page.

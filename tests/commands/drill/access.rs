@@ -6,7 +6,7 @@ use elysiactl::sandbox::{Fault, Rule, Settings, Store, When};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
-use crate::fixture::{assert_says, lines};
+use crate::drill::fixture::{assert_says, lines};
 
 fn post(world: &World, path: &str, body: &Value) {
     let path = format!("/v1/{path}");

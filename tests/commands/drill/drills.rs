@@ -6,7 +6,7 @@ use elysiactl::sandbox::{Fault, Rule, Settings, When, sample_definition};
 use serde_json::json;
 use support::program::World;
 
-use crate::fixture::{assert_clean, assert_says, back_up, library, lines, spare};
+use crate::drill::fixture::{assert_clean, assert_says, back_up, library, lines, spare};
 
 const CHECK: &str = "backups check --from out --max-drill-age 8d";
 

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{RequestInfo, Rule, When};
 use rustix::process::Signal;
 use support::program::{Moment, World};
 
-use crate::fixture::{assert_clean, assert_says, back_up, library, lines, spare};
+use crate::drill::fixture::{assert_clean, assert_says, back_up, library, lines, spare};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When};
 use serde_json::{Value, json};
 use support::program::World;
 
-use crate::fixture::{assert_clean, assert_says, back_up, insert, lines, spare};
+use crate::drill::fixture::{assert_clean, assert_says, back_up, insert, lines, spare};
 
 const METRICS: [&str; 5] = ["cosine", "dot", "hamming", "l2-squared", "manhattan"];
 

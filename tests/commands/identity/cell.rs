@@ -10,7 +10,7 @@ use elysiactl::sandbox::{Activity, Dumped, Fault, Rule, Sandbox, Store, When};
 use elysiactl::weaviate::Connection;
 use support::rest;
 
-use crate::world::{Kind, NAME, OBJECTS, Situation, Verb, Way, World};
+use crate::identity::world::{Kind, NAME, OBJECTS, Situation, Verb, Way, World};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Cell {

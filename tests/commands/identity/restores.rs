@@ -6,7 +6,7 @@ use elysiactl::sandbox::{Activity, Dumped, Fault, RequestInfo, Rule, Store, When
 use elysiactl::weaviate::Connection;
 use support::rest;
 
-use crate::world::{Kind, NAME, OBJECTS, Situation, World, create};
+use crate::identity::world::{Kind, NAME, OBJECTS, Situation, World, create};
 
 /// A server with this kind of collection, and its archive. The collection is deleted from the server.
 pub async fn archived(kind: Kind) -> World {

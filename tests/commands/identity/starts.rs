@@ -9,8 +9,8 @@ use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::RequestInfo;
 use support::rest;
 
-use crate::restores::archived;
-use crate::world::{Kind as Collection, NAME, OBJECTS, Verb, World};
+use crate::identity::restores::archived;
+use crate::identity::world::{Kind as Collection, NAME, OBJECTS, Verb, World};
 
 /// The second run starts while the first one waits for its first request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

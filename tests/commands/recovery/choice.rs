@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use support::program::{Moment, World};
 
-use crate::shop::{
+use crate::recovery::shop::{
     NIGHT, assert_says, contents, counts, follow_hint, listed_runs, new_machine, newest, plain,
     shop,
 };

@@ -2,7 +2,7 @@
 
 use support::program::{Moment, World};
 
-use crate::shop::{
+use crate::recovery::shop::{
     NIGHT, assert_says, column, contents, counts, damage, flip, follow_hint, lines, listed_runs,
     new_machine, newest, plain, shop,
 };

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use serde_json::json;
 use support::program::{Ended, World, start};
 
-use crate::shop::{assert_says, contents, flip, follow_hint_with, shop};
+use crate::recovery::shop::{assert_says, contents, flip, follow_hint_with, shop};
 use support::object_store::{BUCKET, ObjectStore};
 
 /// A server with a role and a user, and the bucket of its backups.
@@ -16,7 +16,7 @@ struct Site {
 
 /// The commands in the section whose heading has these words.
 fn commands(heading: &str) -> Vec<String> {
-    let page = include_str!("../../docs/howto/runbook.md");
+    let page = include_str!("../../../docs/howto/runbook.md");
     let mut sections = page.split("\n## ");
     let section = sections.find(|it| it.lines().next().unwrap().contains(heading));
     let lines = section.unwrap().lines();

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::Activity;
 use support::program::{Moment, World};
 
-use crate::shop::{
+use crate::recovery::shop::{
     NIGHT, archives, assert_says, column, lines, listed_runs, new_machine, plain, shop,
 };
 

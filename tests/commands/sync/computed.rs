@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use support::post;
 use support::program::{Moment, World};
 
-use crate::sites::assert_says;
+use crate::sync::sites::assert_says;
 
 const MOVE: &str = "col copy Bed Copy --block-writes --switch-alias Live --drain 1ms --verify";
 const SYNC: &str = "col copy Bed Copy --sync --verify";

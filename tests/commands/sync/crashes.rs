@@ -10,7 +10,7 @@ use elysiactl::sandbox::Activity;
 use serde_json::json;
 use support::program::Moment;
 
-use crate::sites::{Sites, add_property, delete, update};
+use crate::sync::sites::{Sites, add_property, delete, update};
 
 const FLAGS: &str = "--activate-tenants --max-deletes 100% --batch-size 4 --workers 1";
 /// Without `ELYSIACTL_TEST_WHOLE`, one of this many crash points is tried, and the one after each batch.

@@ -4,7 +4,7 @@ use elysiactl::sandbox::Activity;
 use serde_json::json;
 use support::program::Moment;
 
-use crate::sites::{Sites, add_property, create, delete, drop_collection, update};
+use crate::sync::sites::{Sites, add_property, create, delete, drop_collection, update};
 
 const FLAGS: &str = "--activate-tenants --max-deletes 100% --batch-size 7";
 const TENANTS: [&str; 4] = ["a", "b", "c", "d"];

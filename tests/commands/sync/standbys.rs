@@ -4,7 +4,9 @@ use elysiactl::sandbox::{Activity, ObjectFault, Settings, Store, sample_definiti
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
-use crate::sites::{Sites, add_property, assert_says, create, delete, drop_collection, update};
+use crate::sync::sites::{
+    Sites, add_property, assert_says, create, delete, drop_collection, update,
+};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const PROMOTED: &str = "is no longer a standby";

@@ -17,9 +17,9 @@ use elysiactl::sandbox::{Activity, Dumped, Sandbox, Store, sample_definition};
 
 use elysiactl::weaviate::{Client, Role, Transport};
 
-use crate::camera::sample;
-use crate::pictures::check_batches;
-use crate::scene::{COLLECTION, Deed, Ear, Scene, empty_server};
+use crate::crash::camera::sample;
+use crate::crash::pictures::check_batches;
+use crate::crash::scene::{COLLECTION, Deed, Ear, Scene, empty_server};
 
 const OBJECTS: usize = 200;
 const OTHER: &str = "Author";

@@ -12,10 +12,10 @@ use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Dumped, Sandbox};
 use support::sandbox_with;
 
-use crate::camera::Picture;
-use crate::pictures::archive_of;
-use crate::scene::{COLLECTION, Deed, Scene, empty_server, entries};
-use crate::stale::killed;
+use crate::crash::camera::Picture;
+use crate::crash::pictures::archive_of;
+use crate::crash::scene::{COLLECTION, Deed, Scene, empty_server, entries};
+use crate::crash::stale::killed;
 
 const OBJECTS: usize = 200;
 const FLIPS: u64 = 24;
@@ -198,7 +198,7 @@ async fn a_journal_older_than_the_archive_loses_or_duplicates_no_object() {
         std::fs::remove_dir_all(&journal).unwrap();
         let id = scene.jobs()[0].id.to_string();
         let earlier = older.folder.join("state/jobs").join(id).join("journal");
-        crate::camera::copy_all(&earlier, &journal);
+        crate::crash::camera::copy_all(&earlier, &journal);
         let done = scene.run_silently(&sandbox.connection()).await.unwrap();
         assert_eq!((done.exit_code, scene.leftovers().len()), (0, 0));
         assert_eq!(
@@ -228,7 +228,10 @@ async fn a_journal_older_than_the_collection_loses_or_duplicates_no_object() {
             let job = scene.job_folder();
             let there = Path::new("state/jobs").join(job.file_name().unwrap());
             std::fs::remove_dir_all(job.join("journal")).unwrap();
-            crate::camera::copy_all(&earlier.join(there).join("journal"), &job.join("journal"));
+            crate::crash::camera::copy_all(
+                &earlier.join(there).join("journal"),
+                &job.join("journal"),
+            );
         });
         assert_eq!(end.await, None);
         if older.told.committed.len() == 6 {

@@ -15,9 +15,9 @@ use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Dumped, Sandbox, sample_id};
 use serde_json::{Value, json};
 
-use crate::camera::sample;
-use crate::pictures::check_batches;
-use crate::scene::{Deed, Ear, Scene, empty_server};
+use crate::crash::camera::sample;
+use crate::crash::pictures::check_batches;
+use crate::crash::scene::{Deed, Ear, Scene, empty_server};
 use support::memory_folder;
 
 const ARTICLES: usize = 12;

@@ -14,10 +14,10 @@ use elysiactl::sandbox::{Activity, Fault, Rule, Sandbox, Store, When, sample_def
 use elysiactl::weaviate::Transport;
 use serde_json::{Value, json};
 
-use crate::camera::sample;
-use crate::clears::in_order;
-use crate::pictures::check_batches;
-use crate::scene::{COLLECTION, Deed, Ear, Scene, empty_server};
+use crate::crash::camera::sample;
+use crate::crash::clears::in_order;
+use crate::crash::pictures::check_batches;
+use crate::crash::scene::{COLLECTION, Deed, Ear, Scene, empty_server};
 
 const OBJECTS: usize = 100;
 /// The minimum number of pictures of each clean run.

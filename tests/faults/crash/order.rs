@@ -17,8 +17,8 @@ use elysiactl::storage::{Call, Hooked, Local};
 use elysiactl::weaviate::Transport;
 use support::sandbox_with;
 
-use crate::pictures::archive_of;
-use crate::scene::{COLLECTION, Deed, Scene, empty_server};
+use crate::crash::pictures::archive_of;
+use crate::crash::scene::{COLLECTION, Deed, Scene, empty_server};
 
 type Watch = dyn Fn(&[Entry]) + Send + Sync;
 

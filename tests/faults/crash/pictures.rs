@@ -16,8 +16,8 @@ use elysiactl::sandbox::{Dumped, ObjectFault, Sandbox, sample_id};
 use elysiactl::weaviate::Transport;
 use support::{sandbox_with, session};
 
-use crate::camera::{Picture, sample};
-use crate::scene::{COLLECTION, Deed, Ear, Scene, empty_server, entries};
+use crate::crash::camera::{Picture, sample};
+use crate::crash::scene::{COLLECTION, Deed, Ear, Scene, empty_server, entries};
 
 /// Small batches give as many pictures as large ones, in less time.
 const BATCH: u32 = 5;

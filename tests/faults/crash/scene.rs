@@ -20,7 +20,7 @@ use elysiactl::storage::Local;
 use elysiactl::weaviate::{Connection, Transport};
 use support::program::is_lasting;
 
-use crate::camera::{Camera, Picture, Told, WatchedStorage, WatchedStore};
+use crate::crash::camera::{Camera, Picture, Told, WatchedStorage, WatchedStore};
 
 pub const COLLECTION: &str = "Article";
 
@@ -271,7 +271,7 @@ impl Scene {
 
     fn replace_live(&self, folder: &Path) {
         std::fs::remove_dir_all(self.live()).unwrap();
-        crate::camera::copy_all(folder, &self.live());
+        crate::crash::camera::copy_all(folder, &self.live());
     }
 
     /// The visible entries at the destination.

@@ -15,9 +15,9 @@ use elysiactl::sandbox::{Sandbox, sample_id};
 use elysiactl::weaviate::Transport;
 use support::sandbox_with;
 
-use crate::camera::Picture;
-use crate::pictures::archive_of;
-use crate::scene::{COLLECTION, Deed, Ear, Scene, empty_server, entries};
+use crate::crash::camera::Picture;
+use crate::crash::pictures::archive_of;
+use crate::crash::scene::{COLLECTION, Deed, Ear, Scene, empty_server, entries};
 
 const OBJECTS: usize = 200;
 

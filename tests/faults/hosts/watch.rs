@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use support::program::World;
 
-use crate::leases::{BACKUP, from_elsewhere, leases, lost, write_lease};
+use crate::hosts::leases::{BACKUP, from_elsewhere, leases, lost, write_lease};
 
 /// Clocks that are slow, correct, fast, or in another time zone.
 const SKEWS: [i64; 6] = [-23 * 3600, -3600, -360, 0, 360, 14 * 3600];

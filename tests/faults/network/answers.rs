@@ -7,7 +7,7 @@ use elysiactl::sandbox::{Fault, ObjectFault, When};
 use elysiactl::weaviate::Transport;
 use support::Fixture;
 
-use crate::calls::{BATCHES, CALLS, PAGES, SEARCHES, sample};
+use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES, sample};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_value_of_retry_after_ends_a_job_after_one_attempt() {

@@ -9,7 +9,7 @@ use elysiactl::sandbox::{Activity, Fault, Settings, When, sample_definition};
 use serde_json::json;
 use support::{Fixture, clear_request, post};
 
-use crate::calls::{PAGES, shown};
+use crate::network::calls::{PAGES, shown};
 
 async fn without_a_node() -> Fixture {
     let away = Settings {

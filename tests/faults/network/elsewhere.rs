@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use support::{Fixture, clear_request, post};
 use uuid::Uuid;
 
-use crate::calls::shown;
+use crate::network::calls::shown;
 
 const BOTH: [Transport; 2] = [Transport::Auto, Transport::Grpc];
 

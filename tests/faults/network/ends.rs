@@ -11,8 +11,8 @@ use elysiactl::weaviate::{Client, Connection, Role};
 use serde_json::json;
 use support::{Fixture, status};
 
-use crate::calls::{BATCHES, PAGES, shown};
-use crate::passing::Wire;
+use crate::network::calls::{BATCHES, PAGES, shown};
+use crate::network::passing::Wire;
 
 /// Calls `act` when the n-th request of this kind arrives.
 fn at_request(

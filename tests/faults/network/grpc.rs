@@ -11,11 +11,11 @@ use elysiactl::weaviate::Transport;
 use support::{Fixture, status};
 use uuid::Uuid;
 
-use crate::calls::{BATCHES, CALLS, PAGES, SEARCHES, sample, shown};
-use crate::ends::ends_exhausted_and_is_resumed;
-use crate::middleman::{bytes, endless, framed, put_between, with_status};
-use crate::passing::Wire;
-use crate::tunnel::Tunnel;
+use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES, sample, shown};
+use crate::network::ends::ends_exhausted_and_is_resumed;
+use crate::network::middleman::{bytes, endless, framed, put_between, with_status};
+use crate::network::passing::Wire;
+use crate::network::tunnel::Tunnel;
 
 /// Long enough for a normal reply, and short enough to wait for a missing one.
 pub const SHORT: Duration = Duration::from_millis(400);

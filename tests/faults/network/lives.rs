@@ -9,7 +9,7 @@ use elysiactl::weaviate::{Client, Connection, Role};
 use serde_json::json;
 use support::{Fixture, status};
 
-use crate::calls::{BATCHES, PAGES, shown};
+use crate::network::calls::{BATCHES, PAGES, shown};
 
 const OBJECTS: usize = 250;
 

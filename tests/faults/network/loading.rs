@@ -7,8 +7,8 @@ use elysiactl::sandbox::{Fault, Rule, When};
 use elysiactl::weaviate::Transport;
 use support::{Fixture, clear_request, status};
 
-use crate::calls::{CALLS, PAGES, SEARCHES, shown};
-use crate::middleman::put_between;
+use crate::network::calls::{CALLS, PAGES, SEARCHES, shown};
+use crate::network::middleman::put_between;
 
 const READY: (&str, &str) = ("GET", "/v1/.well-known/ready");
 

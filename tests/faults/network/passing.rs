@@ -7,8 +7,8 @@ use elysiactl::sandbox::{Fault, When};
 use elysiactl::weaviate::Transport;
 use support::{Fixture, status};
 
-use crate::calls::{BATCHES, CALLS, PAGES, SEARCHES, shown};
-use crate::grpc::SHORT;
+use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES, shown};
+use crate::network::grpc::SHORT;
 
 /// The protocol for objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use elysiactl::weaviate::Transport;
 use serde_json::{Value, json};
 use support::{Fixture, status};
 
-use crate::calls::{BATCHES, sample};
+use crate::network::calls::{BATCHES, sample};
 
 /// A document like another program writes it, with the collection's objects and some changes.
 pub fn foreign(fixture: &Fixture, change: impl Fn(usize, &mut Value)) -> PathBuf {

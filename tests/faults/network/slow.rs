@@ -9,7 +9,7 @@ use elysiactl::sandbox::{Activity, Fault, When};
 use elysiactl::weaviate::{Client, Role, ShardStatus, Transport};
 use support::{Fixture, clear_request};
 
-use crate::calls::{BATCHES, CALLS, PAGES, SEARCHES};
+use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES};
 
 /// Requests with more objects than this get no reply.
 const MOST: usize = 25;

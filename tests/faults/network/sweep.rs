@@ -8,7 +8,7 @@ use elysiactl::sandbox::{Fault, Rule, Sandbox, Store, When};
 use elysiactl::weaviate::Transport;
 use support::{Fixture, status};
 
-use crate::calls::{shown, with_everything};
+use crate::network::calls::{shown, with_everything};
 
 const FAULTS: [fn() -> Fault; 8] = [
     || Fault::ResetBefore,

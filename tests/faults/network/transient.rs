@@ -7,7 +7,7 @@ use elysiactl::sandbox::{Activity, Fault, When};
 use elysiactl::weaviate::Transport;
 use support::{Fixture, status};
 
-use crate::calls::{BATCHES, PAGES, with_everything};
+use crate::network::calls::{BATCHES, PAGES, with_everything};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_connections_are_tried_until_the_server_is_back() {

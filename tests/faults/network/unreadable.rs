@@ -8,7 +8,7 @@ use serde_json::json;
 use support::{Fixture, status};
 use uuid::Uuid;
 
-use crate::calls::PAGES;
+use crate::network::calls::PAGES;
 
 /// Selects some of the ids of a collection.
 type Choice = fn(&[Uuid]) -> Vec<Uuid>;

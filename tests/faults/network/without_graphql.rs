@@ -12,7 +12,7 @@ use elysiactl::weaviate::Transport;
 use serde_json::json;
 use support::{Fixture, clear_request, status};
 
-use crate::calls::shown;
+use crate::network::calls::shown;
 
 const EVERY: [Transport; 3] = [Transport::Rest, Transport::Auto, Transport::Grpc];
 const TENANTS: [&str; 5] = ["amber", "blue", "coral", "dun", "empty"];

@@ -5,9 +5,9 @@ use elysiactl::journal::StateDir;
 use fastrand::Rng;
 use support::program::Ended;
 
-use crate::disk::Loss;
-use crate::recording::{Fault, Moment, Recording, State};
-use crate::scenario::{Scenario, Trial, Verdict, require};
+use crate::power::disk::Loss;
+use crate::power::recording::{Fault, Moment, Recording, State};
+use crate::power::scenario::{Scenario, Trial, Verdict, require};
 
 /// How an operator deals with an unfinished job.
 #[derive(Clone, Copy, Debug)]

@@ -1,10 +1,10 @@
 //! The faults that the campaigns have found, each at its own call.
 
-use crate::campaign::Recovery;
-use crate::disk::Loss;
-use crate::recording::{Fault, Moment};
-use crate::scenario::{Scenario, Trial};
-use crate::{CLEAR_BY_ID, DOCUMENT, KEEP_LAST, MOVE};
+use crate::power::campaign::Recovery;
+use crate::power::disk::Loss;
+use crate::power::recording::{Fault, Moment};
+use crate::power::scenario::{Scenario, Trial};
+use crate::power::{CLEAR_BY_ID, DOCUMENT, KEEP_LAST, MOVE};
 
 fn cut_after(scenario: Scenario, call: &str, loss: Loss, how: Recovery) {
     let mut trial = Trial::of(scenario);

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use elysiactl::sandbox::Snapshot;
 use support::program::{Ended, World, start};
 
-use crate::disk::{self, Call, Disk, Files, Loss};
+use crate::power::disk::{self, Call, Disk, Files, Loss};
 
 /// What happens to a call; they are counted from 1.
 #[derive(Clone, Copy, Debug)]

@@ -10,8 +10,8 @@ use elysiactl::sandbox::{Activity, Dumped, Settings, Store, sample_definition};
 use serde_json::{Value, json};
 use support::program::{Ended, World};
 
-use crate::disk::Files;
-use crate::recording::{Fault, Machine, State};
+use crate::power::disk::Files;
+use crate::power::recording::{Fault, Machine, State};
 
 const ARTICLE: &str = "Article";
 /// The destination of all backups.

@@ -2,7 +2,7 @@
 //! backed up.
 //!
 //! The libraries come from the Python package index into a folder below `target/`, once. So these tests run only when they
-//! are asked for, as `.ci/run` does: `cargo test --test parquet -- --ignored`.
+//! are asked for, as `.ci/run` does: `cargo test --test formats parquet:: -- --ignored`.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 /// Runs `readers.py`: what it printed, or why the archive is not equal to the document.
 fn compare(parts: &Path, document: &Path) -> Result<String, String> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/parquet/readers.py");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/parquet/readers.py");
     support::python::with_arguments(
         env!("CARGO_TARGET_TMPDIR"),
         &[&script, parts, document].map(Path::as_os_str),
@@ -76,7 +76,7 @@ async fn archive_of(folder: &Path, objects: &[Value]) -> (PathBuf, PathBuf) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs python3 and the Python package index: cargo test --test parquet -- --ignored"]
+#[ignore = "needs python3 and the Python package index: cargo test --test formats parquet:: -- --ignored"]
 async fn pyarrow_pandas_duckdb_and_polars_read_what_was_backed_up() {
     let folder = tempfile::tempdir().unwrap();
     let mut objects: Vec<Value> = (0..2_000).map(object).collect();
@@ -96,7 +96,7 @@ async fn pyarrow_pandas_duckdb_and_polars_read_what_was_backed_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs python3 and the Python package index: cargo test --test parquet -- --ignored"]
+#[ignore = "needs python3 and the Python package index: cargo test --test formats parquet:: -- --ignored"]
 async fn an_archive_without_objects_is_a_table_without_rows() {
     let folder = tempfile::tempdir().unwrap();
     let (parts, document) = archive_of(folder.path(), &[]).await;

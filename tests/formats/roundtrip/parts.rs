@@ -7,7 +7,7 @@ use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::json;
 use support::{backup_request, folder_and_session, restore_request, sandbox_with};
 
-use crate::kinds::{plain, sandbox_of};
+use crate::roundtrip::kinds::{plain, sandbox_of};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schema_only_backups_and_restores_move_no_objects() {
@@ -113,14 +113,14 @@ async fn a_collection_that_refers_to_itself_is_restored_under_another_name() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_report_is_written_beside_the_archive() {
-    let sandbox = crate::sandbox_with("Article", 30).await;
+    let sandbox = crate::roundtrip::sandbox_with("Article", 30).await;
     let cut = Rule::new("GET", "/v1/objects", When::Nth(1..=1), Fault::ResetBefore);
     sandbox.faults().add(cut);
     let folder = tempfile::tempdir().unwrap();
-    let session = crate::session(&folder.path().join("state"));
+    let session = crate::roundtrip::session(&folder.path().join("state"));
     let server = support::rest(&sandbox);
-    let request = crate::backup_request(&server, "Article", folder.path());
-    let archive = crate::backup(&session, &request)
+    let request = crate::roundtrip::backup_request(&server, "Article", folder.path());
+    let archive = crate::roundtrip::backup(&session, &request)
         .await
         .unwrap()
         .archive

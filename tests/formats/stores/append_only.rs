@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use axum::http::Method;
 use support::program::Ended;
 
-use crate::backups::{Place, file_name, places};
-use crate::desk::Desk;
-use crate::object_store::{BUCKET, DENIED, StoreFault};
+use crate::stores::backups::{Place, file_name, places};
+use crate::stores::desk::Desk;
+use crate::stores::object_store::{BUCKET, DENIED, StoreFault};
 
 const FROM: &str = "--from s3://backups/nightly";
 const BACKUP: &str = "col backup Article -o s3://backups/nightly --append-only --batch-size 40";

@@ -12,7 +12,7 @@ use elysiactl::storage::Local;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use crate::desk::Desk;
+use crate::stores::desk::Desk;
 
 /// A destination, with the folder in which its files are.
 pub struct Place {

@@ -3,8 +3,8 @@
 use elysiactl::sandbox::{Fault, Rule, Settings, When};
 use support::program::{Ended, World, start};
 
-use crate::desk::Desk;
-use crate::object_store::ObjectStore;
+use crate::stores::desk::Desk;
+use crate::stores::object_store::ObjectStore;
 
 const OBJECTS: usize = 230;
 
@@ -181,7 +181,7 @@ fn another_object_store_conforms() {
 #[test]
 fn the_recipes_of_the_manual_work() {
     let desk = Desk::with(30);
-    let lines = include_str!("../../docs/howto/object-stores.md").lines();
+    let lines = include_str!("../../../docs/howto/object-stores.md").lines();
     let commands = lines.filter_map(|line| line.strip_prefix("elysiactl "));
     for words in commands.filter(|words| words.contains("s3://")) {
         desk.run(words).with(0);

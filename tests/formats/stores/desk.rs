@@ -8,7 +8,7 @@ use axum::http::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use support::program::{Ended, Moment, World, is_lasting, start};
 
-use crate::object_store::{BUCKET, ObjectStore, StoreFault};
+use crate::stores::object_store::{BUCKET, ObjectStore, StoreFault};
 
 pub struct Desk {
     pub world: World,

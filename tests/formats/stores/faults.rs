@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use axum::http::Method;
 use support::program::Ended;
 
-use crate::desk::Desk;
-use crate::object_store::StoreFault;
+use crate::stores::desk::Desk;
+use crate::stores::object_store::StoreFault;
 
 const BACKUP: &str = "col backup Article -o s3://backups/a --batch-size 40 --resume";
 

@@ -5,9 +5,9 @@ use std::fs;
 use axum::http::Method;
 use serde_json::json;
 
-use crate::backups::{file_name, places};
-use crate::desk::Desk;
-use crate::object_store::{DENIED, StoreFault};
+use crate::stores::backups::{file_name, places};
+use crate::stores::desk::Desk;
+use crate::stores::object_store::{DENIED, StoreFault};
 
 const NIGHTS: [&str; 2] = ["2026-01-01T02:00:00Z", "2026-01-02T02:00:00Z"];
 const PRUNE: &str = "backups prune --from s3://backups/nightly --keep-last 1 --force";

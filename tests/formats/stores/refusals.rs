@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use axum::http::Method;
 
-use crate::desk::Desk;
-use crate::object_store::{DENIED, StoreFault};
+use crate::stores::desk::Desk;
+use crate::stores::object_store::{DENIED, StoreFault};
 
 const BACKUP: &str = "col backup Article -o s3://backups/a --resume";
 

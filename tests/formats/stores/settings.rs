@@ -4,7 +4,7 @@ use std::process::Command;
 
 use support::program::start;
 
-use crate::desk::Desk;
+use crate::stores::desk::Desk;
 
 /// A command that sees no variable of the store but these.
 fn command(desk: &Desk, words: &str, variables: &[(&str, &str)]) -> Command {

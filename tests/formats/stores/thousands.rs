@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::backups::places;
-use crate::desk::Desk;
+use crate::stores::backups::places;
+use crate::stores::desk::Desk;
 
-/// Prints the times; `cargo test --test stores -- --ignored --nocapture thousands`.
+/// Prints the times; `cargo test --test formats -- --ignored --nocapture thousands`.
 #[test]
 #[ignore = "a measurement"]
 #[expect(clippy::print_stdout, reason = "the times are the result")]

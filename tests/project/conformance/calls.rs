@@ -11,8 +11,8 @@ use http_body::Body as _;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use crate::canonical::Canonical;
-use crate::recording::{CallRequest, Event};
+use crate::conformance::canonical::Canonical;
+use crate::conformance::recording::{CallRequest, Event};
 
 const CODES: [&str; 17] = [
     "OK",

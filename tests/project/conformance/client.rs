@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use crate::recording::Request;
+use crate::conformance::recording::Request;
 
 /// A reply as it was received.
 pub struct Received {

@@ -3,8 +3,8 @@
 use elysiactl::sandbox::Settings;
 use serde_json::Value;
 
-use crate::compare::{difference, spelled_vectors};
-use crate::session::replay;
+use crate::conformance::compare::{difference, spelled_vectors};
+use crate::conformance::session::replay;
 
 #[test]
 fn a_wrong_reply_is_detected() {

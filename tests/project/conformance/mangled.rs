@@ -2,10 +2,10 @@
 
 use elysiactl::sandbox::{Sandbox, Settings};
 
-use crate::calls::Caller;
-use crate::client::send;
-use crate::recording::Exchange;
-use crate::session::runtime;
+use crate::conformance::calls::Caller;
+use crate::conformance::client::send;
+use crate::conformance::recording::Exchange;
+use crate::conformance::session::runtime;
 
 #[test]
 fn mangled_requests_are_always_answered() {
@@ -55,7 +55,7 @@ fn mangled_calls_are_always_answered() {
             continue;
         }
         let (request, _) = exchange.call();
-        let sent = crate::calls::decode(request.base64.as_deref().unwrap_or_default());
+        let sent = crate::conformance::calls::decode(request.base64.as_deref().unwrap_or_default());
         for _ in 0..100 {
             let mut bytes = sent.clone();
             for byte in &mut bytes {

@@ -4,8 +4,8 @@
 use elysiactl::sandbox::{Sandbox, Settings, Store};
 use serde_json::{Value, json};
 
-use crate::client::send;
-use crate::recording::Request;
+use crate::conformance::client::send;
+use crate::conformance::recording::Request;
 
 /// The texts by which a client tells the failures of a read apart.
 const FAILURES: [&str; 5] = [

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use elysiactl::sandbox::{Sandbox, Settings, Store};
 use serde_json::{Value, json};
 
-use crate::calls::Caller;
-use crate::client::{Received, send};
-use crate::compare::{difference, erase, spelled_vectors};
-use crate::recording::{Exchange, Response};
+use crate::conformance::calls::Caller;
+use crate::conformance::client::{Received, send};
+use crate::conformance::compare::{difference, erase, spelled_vectors};
+use crate::conformance::recording::{Exchange, Response};
 
 /// Exchanges that are not replayed, and why.
 const LEFT_OUT: &[(&str, u64, &str)] = &[];
@@ -151,7 +151,7 @@ impl Session<'_> {
             exchange.erase_volatile(side);
             let rich = side["status_details_base64"].take();
             if let Some(text) = rich.as_str() {
-                let bytes = crate::calls::decode(text);
+                let bytes = crate::conformance::calls::decode(text);
                 side["rich"] = self.caller.canonical().read("Status", &bytes);
             }
             let members = side.as_object_mut().expect("an object");

@@ -1,6 +1,6 @@
-# promtool test rules tests/docs/alerts.yml
+# promtool test rules tests/project/docs/alerts.yml
 rule_files:
-  - ../../deploy/prometheus/alerts.yml
+  - ../../../deploy/prometheus/alerts.yml
 evaluation_interval: 5m
 tests:
   - name: a fresh backup of staging does not hide an old one of production

@@ -9,7 +9,7 @@ use std::process::Stdio;
 
 use elysiactl::sandbox::{Settings, Store};
 
-use crate::pages;
+use crate::docs::pages;
 use support::program::World;
 
 /// The maximum number of blocks that are not run, because they need another program.

@@ -6,10 +6,10 @@ use clap::{Arg, Command};
 use elysiactl::cli::args;
 use support::program::{World, start};
 
-use crate::pages;
+use crate::docs::pages;
 
 const HEAD: &str = "# Commands\n\n\
-    <!-- Written by `UPDATE_DOCS=1 cargo test --test docs` from the program's own help. -->\n\n\
+    <!-- Written by `UPDATE_DOCS=1 cargo test --test project docs::` from the program's own help. -->\n\n\
     `-h` shows the flags of a command that most people need; `--help` shows all, with examples. Most flags can also be\n\
     set [in the environment](configuration.md#environment). [Shared flags](#shared-flags) and those of\n\
     [every job](#flags-of-every-job) and [every command](#flags-of-every-command) are described once, at the end.\n";

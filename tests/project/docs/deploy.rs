@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use elysiactl::cli::args::{self, Environment};
 
-use crate::pages;
+use crate::docs::pages;
 
 fn files(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {

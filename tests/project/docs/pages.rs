@@ -36,7 +36,7 @@ pub fn is_current(path: &Path, text: &str) {
     let differs = lines.find(|(found, expected)| found != expected);
     assert!(
         found == text,
-        "`{}` is out of date; run `UPDATE_DOCS=1 cargo test --test docs`\nfirst difference: {differs:#?}",
+        "`{}` is out of date; run `UPDATE_DOCS=1 cargo test --test project docs::`\nfirst difference: {differs:#?}",
         path.display()
     );
 }

@@ -10,7 +10,7 @@ use elysiactl::sandbox::{Activity, Fault, Rule, When, sample_definition};
 use rustix::process::{Pid, Signal, kill_process_group};
 use support::program::{Moment, Running, World, start};
 
-use crate::pages;
+use crate::docs::pages;
 
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article");
 const SLURM: &str = "deploy/slurm/backup.sbatch";

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::source::{Place, Source};
+use crate::floors::source::{Place, Source};
 
 type Module = Vec<String>;
 
@@ -32,6 +32,12 @@ impl Imports {
             imports.insert(here.clone(), targets.collect());
         }
         Imports(imports)
+    }
+
+    /// Each file with each file that it imports.
+    pub fn pairs(&self) -> impl Iterator<Item = (&[String], &[String])> {
+        let files = self.0.iter();
+        files.flat_map(|(here, all)| all.iter().map(|there| (&here[..], &there[..])))
     }
 
     /// Each file in a cycle, with the shortest cycle through it.

@@ -1,5 +1,5 @@
 //! The architecture rules: modules import only from lower floors and never in cycles. sled, clap, indicatif and backoff
-//! are each used in one module only. Only `cli` prints, and replaced names do not return.
+//! are each used in one module only. Only `cli` prints.
 //!
 //! The sources are read as text, without comments, literals and test modules.
 

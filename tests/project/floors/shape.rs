@@ -1,48 +1,42 @@
-//! Import circles, imports of everything, and replaced names.
+//! Import circles, imports of everything, and the order inside `commands`.
 
-use crate::circles::Imports;
-use crate::product;
-use crate::source::Source;
+use crate::floors::circles::Imports;
+use crate::floors::product;
+use crate::floors::source::Source;
 
-/// Old file names by module, which were replaced by standard terms.
-const OLD_NAMES: [(&str, &[&str]); 9] = [
-    (
-        "weaviate",
-        &[
-            "sight",
-            "trail",
-            "found",
-            "listing",
-            "one_server",
-            "erase",
-            "meaning",
-            "line",
-            "lead",
-        ],
-    ),
-    (
-        "commands",
-        &[
-            "waking", "owed", "census", "kept", "remake", "proof", "degraded", "abreast", "seen",
-            "account", "follow", "way", "draft", "part", "fit", "shape", "again", "lengths",
-            "survey", "life", "saved", "whose",
-        ],
-    ),
-    ("archive", &["draft", "strangers", "tiles"]),
-    ("format", &["portrait"]),
-    ("diff", &["found"]),
-    ("job", &["law"]),
-    ("cli", &["story"]),
-    ("engine", &["pace"]),
-    ("journal", &["story", "media", "suite", "kept"]),
+/// The rooms of `commands`, from the bottom.
+const COMMANDS: [&str; 19] = [
+    "session",
+    "listing",
+    "live",
+    "earlier",
+    "inventory",
+    "compare",
+    "receiver",
+    "request",
+    "access",
+    "driver",
+    "backup",
+    "restore",
+    "copy",
+    "clear",
+    "check",
+    "collections",
+    "run",
+    "released",
+    "demo",
 ];
 
-fn circles(files: &[(String, String)]) -> Vec<String> {
+fn imports(files: &[(String, String)]) -> Imports {
     let sources: Vec<Source> = files
         .iter()
         .map(|(path, text)| Source::read(path, text))
         .collect();
-    let circles = Imports::of(&sources).circles().into_iter();
+    Imports::of(&sources)
+}
+
+fn circles(files: &[(String, String)]) -> Vec<String> {
+    let circles = imports(files).circles().into_iter();
     circles.map(|(_, circle)| circle.join(" -> ")).collect()
 }
 
@@ -56,23 +50,29 @@ fn imports_of_everything(files: &[(String, String)]) -> Vec<String> {
     found.map(|(path, _)| path.clone()).collect()
 }
 
-fn old_names(files: &[(String, String)]) -> Vec<String> {
-    let is_old = |path: &&String| {
-        let parts: Vec<&str> = path.trim_end_matches(".rs").split('/').collect();
-        OLD_NAMES.iter().any(|(room, names)| {
-            parts.contains(room) && parts.iter().any(|part| names.contains(part))
-        })
-    };
-    let found = files.iter().map(|(path, _)| path).filter(is_old);
-    found.cloned().collect()
+/// The imports inside `commands` that do not go down.
+fn climbing_commands(files: &[(String, String)]) -> Vec<String> {
+    let floor = |room: &str| COMMANDS.iter().position(|it| *it == room);
+    let mut found = Vec::new();
+    for (here, there) in imports(files).pairs() {
+        if let ([top, from, ..], [other, to, ..]) = (here, there)
+            && [top, other] == ["commands"; 2]
+            && floor(from)
+                .zip(floor(to))
+                .is_none_or(|(from, to)| from < to)
+        {
+            found.push(format!("{} -> {}", here.join("/"), there.join("/")));
+        }
+    }
+    found
 }
 
 #[test]
-fn there_are_no_cycles_hidden_imports_or_old_names() {
+fn there_are_no_cycles_hidden_imports_or_climbing_commands() {
     let files = product();
     assert_eq!(circles(&files), [""; 0], "import circles");
     assert_eq!(imports_of_everything(&files), [""; 0], "imports of `*`");
-    assert_eq!(old_names(&files), [""; 0], "replaced names");
+    assert_eq!(climbing_commands(&files), [""; 0], "imports that go up");
 }
 
 #[test]
@@ -83,7 +83,14 @@ fn each_rule_finds_its_violations() {
     assert_eq!(hidden("use super::{a, b::*};"), 1);
     assert_eq!(hidden("#[cfg(test)] mod tests { use super::*; }"), 0);
 
-    assert_eq!(old_names(&file("weaviate/read/trail.rs", "")).len(), 1);
-    assert_eq!(old_names(&file("commands/proof/mod.rs", "")).len(), 1);
-    assert_eq!(old_names(&file("weaviate/read/read_ahead.rs", "")).len(), 0);
+    let climbs = |from: &str, to: &str| {
+        let user = file(
+            &format!("commands/{from}.rs"),
+            &format!("use super::{to}::Item;"),
+        );
+        climbing_commands(&[user, file(&format!("commands/{to}.rs"), "")].concat()).len()
+    };
+    assert_eq!(climbs("driver", "live"), 0);
+    assert_eq!(climbs("live", "driver"), 1);
+    assert_eq!(climbs("attic", "live"), 1);
 }

@@ -3,7 +3,7 @@
 use elysiactl::catalog;
 use elysiactl::storage::Local;
 
-use crate::{RELEASES, copy_folder, entries, id, released, server};
+use crate::released::{RELEASES, copy_folder, entries, id, released, server};
 
 #[test]
 fn archives_of_every_release_are_verified_and_restored() {

@@ -6,7 +6,7 @@ use elysiactl::sandbox::Store;
 use serde_json::Value;
 use support::program::{Ended, World};
 
-use crate::{Collection, entries, id, read, released, server, unpack};
+use crate::released::{Collection, entries, id, read, released, server, unpack};
 
 /// A killed job, with its files and its server as they were.
 struct KilledJob {

@@ -10,7 +10,7 @@ use elysiactl::sandbox::{Rule, When};
 use serde_json::Value;
 use support::program::{World, schema, start};
 
-use crate::{RELEASES, read, released, server};
+use crate::released::{RELEASES, read, released, server};
 
 /// The lines of a list, without comments.
 fn list(name: &str) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 mod archives;
 mod jobs;
-#[path = "74c35ea/library.rs"]
+#[path = "../../released/74c35ea/library.rs"]
 mod library;
 mod lists;
 mod states;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 use support::program::{Ended, World, start};
 
-use crate::jobs::replacements;
-use crate::{Collection, entries, id, read, released, server, unpack};
+use crate::released::jobs::replacements;
+use crate::released::{Collection, entries, id, read, released, server, unpack};
 
 /// As in `record.py`.
 const ROOT_LENGTH: usize = 120;

@@ -68,7 +68,7 @@ pub fn session_for_real_server(state: &Path) -> Session {
 }
 
 /// A folder in memory if 2 GB are free there: thousands of syncs take minutes on a disk. Such a folder cannot reveal a
-/// missing sync; `tests/crash/order.rs` records the system calls for that.
+/// missing sync; `tests/faults/crash/order.rs` records the system calls for that.
 pub fn memory_folder() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     let room = rustix::fs::statvfs(memory).map_or(0, |about| about.f_bavail * about.f_frsize);

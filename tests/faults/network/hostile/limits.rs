@@ -9,7 +9,7 @@ use elysiactl::error::Kind;
 use support::Fixture;
 
 use super::{Liar, endless, honest, reply};
-use crate::calls::shown;
+use crate::network::calls::shown;
 
 /// The peak memory of this process, in bytes.
 fn peak_memory() -> u64 {

@@ -7,7 +7,7 @@ use elysiactl::error::Kind;
 use support::Fixture;
 
 use super::{Liar, honest, honest_to_the_end, reply};
-use crate::calls::shown;
+use crate::network::calls::shown;
 
 fn object(members: &str) -> Vec<u8> {
     format!(

@@ -9,7 +9,7 @@ use serde_json::json;
 use support::Fixture;
 
 use super::{Liar, endless, honest, honest_to_the_end, reply};
-use crate::calls::shown;
+use crate::network::calls::shown;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_other_invalid_reply_is_an_error() {

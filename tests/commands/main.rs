@@ -1,0 +1,9 @@
+//! What each command does to collections and archives.
+
+mod clear;
+mod diff;
+mod drill;
+mod identity;
+mod nights;
+mod recovery;
+mod sync;

@@ -1,0 +1,6 @@
+//! The manual, the layers, the promises to released programs, and the sandbox's likeness to a real server.
+
+mod conformance;
+mod docs;
+mod floors;
+mod released;
