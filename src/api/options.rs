@@ -75,6 +75,7 @@ setters!(BackupOptions {
     labels: Labels,
     block_writes: Option<BlockedUntil>,
     keep_last: Option<NonZeroU32>,
+    keep_tags: Vec<String>,
     differential: Option<Differential>,
 });
 

@@ -79,6 +79,7 @@ impl BackupRequest {
             block_writes: self.block_writes,
             delivery: self.delivery.clone(),
             keep_last: self.keep_last,
+            keep_tags: Vec::new(),
         }
     }
 }

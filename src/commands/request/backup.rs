@@ -55,6 +55,9 @@ pub struct BackupOptions {
     pub(crate) delivery: Option<Delivery>,
     /// After a verified backup, keep the archives of this number of runs and delete older ones.
     pub keep_last: Option<NonZeroU32>,
+    /// `keep_last` deletes no archive with one of these tags.
+    #[serde(default)]
+    pub keep_tags: Vec<String>,
     /// Set to store only what differs from the last base. Needs a folder format.
     #[serde(default)]
     pub differential: Option<Differential>,
@@ -111,6 +114,7 @@ impl BackupOptions {
             block_writes: None,
             delivery: None,
             keep_last: None,
+            keep_tags: Vec::new(),
             differential: None,
             encrypt_to: None,
         }

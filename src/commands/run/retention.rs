@@ -31,7 +31,7 @@ pub(super) fn mark_repeats(session: &Session, run: &RunState) -> Result<()> {
 
 /// Prunes the groups of the archives that were made without any problem.
 pub(super) async fn keep_last(session: &Session, all: &[BackupOptions], outcomes: &mut Outcomes) {
-    let mut by_rule: BTreeMap<(&Path, NonZeroU32), Vec<String>> = BTreeMap::new();
+    let mut by_rule: BTreeMap<(&Path, NonZeroU32, &[String]), Vec<String>> = BTreeMap::new();
     for (name, outcome) in outcomes
         .finished()
         .filter(|(_, outcome)| outcome.exit_code == 0)
@@ -40,17 +40,19 @@ pub(super) async fn keep_last(session: &Session, all: &[BackupOptions], outcomes
         if let Some(options) = all.iter().find(|it| it.collection.as_str() == name)
             && let (Some(last), Some(archive)) = (options.keep_last, archive)
         {
-            let archives = by_rule.entry((&options.destination, last)).or_default();
+            let rule = (options.destination.as_path(), last, &options.keep_tags[..]);
+            let archives = by_rule.entry(rule).or_default();
             archives.push(archive.to_string_lossy().into_owned());
         }
     }
-    for ((from, last), groups_of) in by_rule {
+    for ((from, last, tags), groups_of) in by_rule {
         let request = PruneRequest {
             from: from.to_owned(),
             scope: Scope::default(),
             groups_of,
             policy: Policy {
                 last: last.get(),
+                tags: tags.to_vec(),
                 ..Policy::default()
             },
         };
