@@ -1,10 +1,14 @@
-//! Locks that stay usable after a panic.
+//! Locks that stay usable after a panic, and the thread that renews a lease.
 //!
 //! After a panic under a lock, the standard library returns an error from every later lock call. In this program the
 //! data under a lock is consistent after each statement, so later callers can continue. The thread that panicked
 //! reports the panic.
 
+mod heartbeat;
+
 use std::sync::{MutexGuard, PoisonError, RwLockReadGuard, RwLockWriteGuard};
+
+pub(crate) use heartbeat::Heartbeat;
 
 /// Like [`std::sync::Mutex`].
 #[derive(Debug, Default)]

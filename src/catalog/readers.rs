@@ -5,9 +5,8 @@
 //! a file of its own, because one that gives up deletes its file.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
@@ -17,6 +16,7 @@ use super::mark::{STALE, is_there};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
+use crate::sync::Heartbeat;
 
 /// How often a reader renews its file; much shorter than it is valid.
 const RENEWAL: Duration = Duration::from_hours(1);
@@ -52,7 +52,7 @@ pub struct Reading {
     storage: Arc<dyn Storage>,
     folder: String,
     key: String,
-    heart: Option<(Sender<()>, JoinHandle<()>)>,
+    heart: Option<Heartbeat>,
 }
 
 fn folder(archive: &str) -> String {
@@ -99,23 +99,19 @@ impl Reading {
         Ok(reading)
     }
 
-    fn beat(&self, reader: String, kept: SignedDuration) -> Result<(Sender<()>, JoinHandle<()>)> {
-        let (end, ended) = channel();
+    fn beat(&self, reader: String, kept: SignedDuration) -> Result<Heartbeat> {
         let (storage, folder, key) = (self.storage.clone(), self.folder.clone(), self.key.clone());
-        let heart = std::thread::Builder::new().name("reader".into());
-        let heart = heart.spawn(move || {
-            while let Err(RecvTimeoutError::Timeout) = ended.recv_timeout(RENEWAL) {
-                // A missed renewal does no harm: the file is valid for much longer.
-                let _ = write(&*storage, &folder, &key, &reader, Timestamp::now() + kept);
-            }
+        let heart = Heartbeat::start("reader", RENEWAL, move || {
+            // A missed renewal does no harm: the file is valid for much longer.
+            let _ = write(&*storage, &folder, &key, &reader, Timestamp::now() + kept);
+            ControlFlow::Continue(())
         });
-        let heart = heart.doing(|| "cannot start the thread of a reader".to_owned())?;
-        Ok((end, heart))
+        heart.doing(|| "cannot start the thread of a reader".to_owned())
     }
 
     /// The archive is no longer needed.
     pub fn end(mut self) -> Result<()> {
-        self.stop();
+        self.heart = None;
         remove(&*self.storage, &self.folder, &self.key)
     }
 
@@ -123,20 +119,6 @@ impl Reading {
     pub fn forget(storage: &dyn Storage, archive: &str, id: &str) -> Result<()> {
         let folder = folder(archive);
         remove(storage, &folder, &format!("{folder}/{id}"))
-    }
-
-    fn stop(&mut self) {
-        if let Some((stop, heart)) = self.heart.take() {
-            drop(stop);
-            // The thread only renews the file; its result no longer matters.
-            let _ = heart.join();
-        }
-    }
-}
-
-impl Drop for Reading {
-    fn drop(&mut self) {
-        self.stop();
     }
 }
 

@@ -1,12 +1,12 @@
 //! Keeps a log for this process: writes a record every few seconds, and releases the log at the end.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::log::Log;
 use crate::error::{IoContext as _, Kind, Result};
+use crate::sync::Heartbeat;
 
 /// The time between two records of a process that only makes progress.
 const EVERY: Duration = Duration::from_secs(4);
@@ -17,31 +17,30 @@ pub(crate) type OnFenced = Arc<dyn Fn() + Send + Sync>;
 /// A log that this process holds. Dropping it releases the log.
 pub(crate) struct Hold {
     log: Arc<Log>,
-    heart: Option<(Sender<()>, JoinHandle<()>)>,
+    heart: Option<Heartbeat>,
 }
 
 impl Hold {
     /// For a log that was just taken.
     pub(super) fn keep(log: Arc<Log>, on_fenced: Option<OnFenced>) -> Result<Self> {
-        let ((end, ended), own) = (channel(), log.clone());
+        let own = log.clone();
         let beat = move || {
-            while let Err(RecvTimeoutError::Timeout) = ended.recv_timeout(EVERY) {
-                match own.push() {
-                    Ok(()) => own.tidy(),
-                    Err(error) if matches!(error.kind(), Kind::Locked | Kind::Exhausted) => {
-                        return on_fenced.iter().for_each(|tell| tell());
-                    }
-                    // The job meets the same error with its next step.
-                    Err(_) => {}
+            match own.push() {
+                Ok(()) => own.tidy(),
+                Err(error) if matches!(error.kind(), Kind::Locked | Kind::Exhausted) => {
+                    on_fenced.iter().for_each(|tell| tell());
+                    return ControlFlow::Break(());
                 }
+                // The job meets the same error with its next step.
+                Err(_) => {}
             }
+            ControlFlow::Continue(())
         };
-        let heart = std::thread::Builder::new().name("checkpoint".into());
-        let heart = heart.spawn(beat);
+        let heart = Heartbeat::start("checkpoint", EVERY, beat);
         let heart = heart.doing(|| "cannot start the thread of the checkpoint".to_owned())?;
         Ok(Hold {
             log,
-            heart: Some((end, heart)),
+            heart: Some(heart),
         })
     }
 
@@ -64,10 +63,7 @@ impl Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        if let Some((end, heart)) = self.heart.take() {
-            drop(end);
-            let _ = heart.join();
-        }
+        self.heart = None;
         // Without this record, the process looks as if it was killed, which every job survives.
         let _ = self.log.release();
     }

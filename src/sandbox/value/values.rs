@@ -3,13 +3,15 @@
 //! A value has two forms. The reply to a write returns the parsed value. A read also adds `href` to each reference,
 //! and rounds an object that looks like coordinates to f32.
 
+use sha2::{Digest as _, Sha256};
+
 use crate::sandbox::schema::property::small;
 use crate::sandbox::server::write;
 use crate::sandbox::store::class::{Class, Kind, Property};
 use crate::sandbox::store::memory::Data;
 use crate::sandbox::value::json::{Json, go_type, shown};
 use crate::sandbox::value::scalar::{blob, boolean, geo, id, instant, int, number, text};
-use crate::sandbox::value::{beacon, phone, sha256};
+use crate::sandbox::value::{beacon, phone};
 
 /// Checked properties in both forms.
 pub(in crate::sandbox) struct Checked {
@@ -170,7 +172,8 @@ impl Writer<'_> {
                 .map_err(|text| refuse("blob", text)),
             Kind::BlobHash => {
                 let source = blob(value).map_err(|text| refuse("blobHash", text))?;
-                write::string(out, &sha256::hex(source.as_bytes()));
+                let hash: [u8; 32] = Sha256::digest(source.as_bytes()).into();
+                write::string(out, &hash.map(|byte| format!("{byte:02x}")).concat());
                 Ok(())
             }
             Kind::Object => self

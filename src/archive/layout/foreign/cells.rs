@@ -354,7 +354,7 @@ fn float_list(bytes: &[u8], size: usize) -> Converted {
 fn of_bytes(bytes: &[u8], vector_type: VectorType) -> Converted {
     let (size, read): (usize, fn(&[u8]) -> f32) = match vector_type {
         VectorType::I8 => (1, |it| f32::from(i8::from_le_bytes(array(it)))),
-        VectorType::F16 => (2, |it| half(u16::from_le_bytes(array(it)))),
+        VectorType::F16 => (2, |it| half::f16::from_le_bytes(array(it)).to_f32()),
         VectorType::Bf16 => (2, |it| {
             f32::from_bits(u32::from(u16::from_le_bytes(array(it))) << 16)
         }),
@@ -378,16 +378,4 @@ fn of_bytes(bytes: &[u8], vector_type: VectorType) -> Converted {
         &numbers.flat_map(f32::to_le_bytes).collect::<Vec<u8>>(),
         VectorType::F32,
     )
-}
-
-/// The value of an IEEE 754 number of half precision.
-fn half(bits: u16) -> f32 {
-    let (exponent, fraction) = (i32::from(bits >> 10 & 0x1f), f32::from(bits & 0x3ff));
-    let size = match exponent {
-        0 => fraction / 16_777_216.0,
-        31 if fraction == 0.0 => f32::INFINITY,
-        31 => f32::NAN,
-        _ => (1024.0 + fraction) * 2_f32.powi(exponent - 25),
-    };
-    if bits >> 15 == 0 { size } else { -size }
 }

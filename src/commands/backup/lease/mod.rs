@@ -12,18 +12,17 @@ mod note;
 mod stray;
 mod writer;
 
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::ops::ControlFlow;
 use std::sync::{Arc, MutexGuard, OnceLock};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::Session;
 use crate::engine::Stop;
-use crate::error::{Error, IoContext, Kind, Result};
+use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::JobId;
 use crate::model::CollectionName;
 use crate::storage::Storage;
-use crate::sync::Mutex;
+use crate::sync::{Heartbeat, Mutex};
 pub(super) use acquire::LeaseRequest;
 use note::{Note, now};
 use writer::Writer;
@@ -34,7 +33,7 @@ const REFRESH: Duration = Duration::from_secs(30);
 /// The lease of a running backup; renewed until it is dropped.
 pub(super) struct Lease {
     stored: Arc<StoredNote>,
-    heart: Option<(Sender<()>, JoinHandle<()>)>,
+    heart: Option<Heartbeat>,
 }
 
 /// The lease file and its content.
@@ -120,7 +119,7 @@ impl Lease {
 
     /// Ends the lease. The lease of an unfinished job stays, marked as inactive.
     pub(super) fn end(mut self, is_done: bool) -> Result<()> {
-        self.stop();
+        self.heart = None;
         let ended = match is_done {
             true => self.stored.storage.remove(&self.stored.key),
             false if self.is_lost() => Ok(()),
@@ -128,20 +127,6 @@ impl Lease {
         };
         let writer = self.stored.writer.get();
         ended.and(writer.map_or(Ok(()), Writer::resign))
-    }
-
-    fn stop(&mut self) {
-        if let Some((stop, heart)) = self.heart.take() {
-            drop(stop);
-            // The thread only renews the lease; its result no longer matters.
-            let _ = heart.join();
-        }
-    }
-}
-
-impl Drop for Lease {
-    fn drop(&mut self) {
-        self.stop();
     }
 }
 
@@ -186,20 +171,14 @@ fn lost(storage: &dyn Storage) -> Error {
     .with_hint("once no other run writes there, start over with --resume")
 }
 
-fn beat(stored: Arc<StoredNote>, stop: Stop) -> Result<(Sender<()>, JoinHandle<()>)> {
-    let (end, ended) = channel();
-    let heart = std::thread::Builder::new().name("lease".into());
-    let heart = heart.spawn(move || {
-        while let Err(RecvTimeoutError::Timeout) = ended.recv_timeout(REFRESH) {
-            match stored.change(|_| ()) {
-                Err(error) if error.kind() == Kind::Locked => return stop.ask(),
-                // A full disk stops the job anyway, and a single missed renewal does no harm.
-                _ => {}
-            }
+fn beat(stored: Arc<StoredNote>, stop: Stop) -> Result<Heartbeat> {
+    let heart = Heartbeat::start("lease", REFRESH, move || match stored.change(|_| ()) {
+        Err(error) if error.kind() == Kind::Locked => {
+            stop.ask();
+            ControlFlow::Break(())
         }
+        // A full disk stops the job anyway, and a single missed renewal does no harm.
+        _ => ControlFlow::Continue(()),
     });
-    Ok((
-        end,
-        heart.doing(|| "cannot start the thread of the lease".to_owned())?,
-    ))
+    heart.doing(|| "cannot start the thread of the lease".to_owned())
 }
