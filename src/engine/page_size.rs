@@ -1,9 +1,12 @@
 //! The size of pages, adapted to the size of the objects seen so far, and the rate limits.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::error::{Error, Kind, Result};
 use crate::job::Tuning;
 use crate::pipe::{Budget, Page, Portion};
+use crate::retry::Policy;
 use crate::sync::Mutex;
 
 /// Maximum bytes of all pages in memory together.
@@ -192,6 +195,8 @@ pub(crate) struct RateLimiter {
     objects_per_second: Option<f64>,
     bytes_per_second: Option<f64>,
     free_at: Mutex<Instant>,
+    is_lifted: AtomicBool,
+    waited: Mutex<Duration>,
 }
 
 impl RateLimiter {
@@ -200,12 +205,39 @@ impl RateLimiter {
             objects_per_second: tuning.objects_per_second,
             bytes_per_second: tuning.bytes_per_second,
             free_at: Mutex::new(Instant::now()),
+            is_lifted: AtomicBool::new(false),
+            waited: Mutex::default(),
         }
     }
 
     /// True if there is no rate limit.
     pub fn is_off(&self) -> bool {
-        self.objects_per_second.is_none() && self.bytes_per_second.is_none()
+        self.objects_per_second.or(self.bytes_per_second).is_none()
+            || self.is_lifted.load(Ordering::Relaxed)
+    }
+
+    /// Ends the limits.
+    pub fn lift(&self) {
+        self.is_lifted.store(true, Ordering::Relaxed);
+    }
+
+    /// The time of all waits since the last call.
+    pub fn take_waited(&self) -> Duration {
+        std::mem::take(&mut *self.waited.lock())
+    }
+
+    /// Waits after a page, unless the run must stop.
+    pub async fn wait(&self, page: &Page, policy: &Policy) -> Result<()> {
+        if self.is_off() {
+            return Ok(());
+        }
+        let time = self.after(page);
+        *self.waited.lock() += time;
+        let waited = policy
+            .stop
+            .run_until_cancelled(tokio::time::sleep(time))
+            .await;
+        waited.ok_or_else(|| Error::new(Kind::Interrupted, "interrupted"))
     }
 
     /// How long to wait after a page so that the average stays below the limits.

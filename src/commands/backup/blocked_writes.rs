@@ -21,7 +21,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::journal::{JobFolder, Note, State};
 use crate::model::Tenant;
-use crate::weaviate::{Client, CollectionSource, ShardStatus, reports_refused_batches};
+use crate::weaviate::{Client, ShardStatus, reports_refused_batches};
 use watch::{UNBLOCKED, Watch, Watched};
 
 /// In the job's state once the collection is read: why some writes may have been accepted; empty if none were.
@@ -189,8 +189,7 @@ pub(super) async fn describe(
     check_provable(session, client, &request.collection, "--block-writes").await?;
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
-    let (client, name) = (client.clone(), request.collection.clone());
-    let source = CollectionSource::new(client, name, tenant.into_iter().collect(), seen.plan);
+    let source = seen.live.source(seen.fields, tenant);
     let policy = session.context().policy;
     let measure = || time_to_read(&source, seen.count);
     let time = policy.run("estimate the time", measure).await?;

@@ -10,6 +10,7 @@ use crate::commands::backup::{LACKING, READ_AGAIN};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::reconcile::{Census, Since};
 use crate::commands::live::assurance::ReplicaCheck;
+use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{Same, ask, ask_activating};
 use crate::commands::live::lookup;
@@ -22,7 +23,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Job;
 use crate::model::Tenant;
-use crate::weaviate::{ReadPlan, definitions_match};
+use crate::weaviate::definitions_match;
 
 impl Backup<'_> {
     /// Counts again after everything is read, and returns the definition if it changed.
@@ -102,7 +103,7 @@ impl Backup<'_> {
             true => &self.seen.counts[..],
             false => &[],
         };
-        let source = || self.source(self.seen.chosen.clone(), ReadPlan::KeysOverRest, counts);
+        let source = || self.source(self.seen.chosen.clone(), Fields::ListedKeys, counts);
         let rejects = reconcile::read_rejected(&self.folder, 0)?;
         let policy = self.session.context().policy;
         let started = self.started_on_server()?;

@@ -11,6 +11,7 @@ use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{BackupOptions, DECRYPTED, archive_name};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::record;
+use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::Guard;
 use crate::commands::live::obligations;
 use crate::commands::live::source::SourceState;
@@ -23,7 +24,7 @@ use crate::job::{Summary, Verdict};
 use crate::journal::{JobFolder, State};
 use crate::model::Tenant;
 use crate::storage::Storage;
-use crate::weaviate::{Client, CollectionSource, ReadPlan};
+use crate::weaviate::{Client, CollectionSource};
 
 /// The file in the job's folder with the table of contents of an archive of version 2.0, without its frames.
 pub(super) const SEALED_STATE: &str = "contents.json";
@@ -168,10 +169,10 @@ impl Backup<'_> {
     pub(super) fn source(
         &self,
         tenants: Vec<Tenant>,
-        plan: ReadPlan,
+        fields: Fields,
         counts: &[(Tenant, u64)],
     ) -> ActivatingSource {
-        let source = self.collection_source(tenants.clone(), plan);
+        let source = self.collection_source(tenants.clone(), fields);
         self.activating(source.counted(counts.iter().cloned()), &tenants)
     }
 
@@ -179,10 +180,12 @@ impl Backup<'_> {
     pub(super) fn collection_source(
         &self,
         tenants: Vec<Tenant>,
-        plan: ReadPlan,
+        fields: Fields,
     ) -> CollectionSource {
-        let (client, name) = (self.client.clone(), self.request.collection.clone());
-        CollectionSource::new(client, name, tenants, plan).only(self.selection.clone())
+        self.seen
+            .live
+            .source(fields, tenants)
+            .only(self.selection.clone())
     }
 
     pub(super) fn activating<S: OfCollection>(
@@ -192,9 +195,8 @@ impl Backup<'_> {
     ) -> ActivatingSource<S> {
         ActivatingSource::new(
             source,
-            self.client.clone(),
-            self.folder.clone(),
-            self.request.collection.clone(),
+            &self.seen.live,
+            &self.folder,
             tenants,
             &self.seen.to_activate,
         )

@@ -249,8 +249,7 @@ impl Operation for BackupOperation<'_> {
         plan::warn_of_missing_targets(session, client, &found.definition).await?;
         let mut selected = None;
         if !request.schema_only {
-            let collection = (client, &request.collection);
-            selected = seen.count_selected(session, collection, selection).await?;
+            selected = seen.count_selected(session, selection).await?;
         }
         let mut plan = plan(request, client, found, (seen, selected));
         planned.lineage.describe(&mut plan);
@@ -260,7 +259,7 @@ impl Operation for BackupOperation<'_> {
         super::live::source::describe_aliases(session, client, name, fate, &mut plan).await?;
         let stored = differential::preview(self, planned, &mut plan).await?;
         let sampled = (stored.or(selected), selection.of_each_object());
-        describe_size(session, request, (client, seen), sampled, &mut plan).await;
+        describe_size(session, request, seen, sampled, &mut plan).await;
         session.show_plan(&plan);
         check_destination(self.storage.check_permitted(), self.destination_flag)
     }
@@ -333,9 +332,7 @@ impl Operation for BackupOperation<'_> {
             lineage,
             ..
         } = &*plan;
-        let marks = seen
-            .marks(self.session, &request.collection, client)
-            .await?;
+        let marks = seen.marks().await?;
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
             lineage.save(folder)?;

@@ -1,7 +1,5 @@
 //! The plan of a backup, as the user sees it.
 
-use std::sync::Arc;
-
 use crate::archive::ArchiveSink;
 use crate::commands::backup::BackupOptions;
 use crate::commands::live::lookup;
@@ -15,7 +13,7 @@ use crate::error::{Kind, Result};
 use crate::event::Plan;
 use crate::model::Definition;
 use crate::pipe::{Selection, Sink};
-use crate::weaviate::{Client, Collection, CollectionSource};
+use crate::weaviate::{Client, Collection};
 
 /// The plan; `selected` is the number of objects that match the selection, if they were counted.
 pub(super) fn plan(
@@ -63,7 +61,7 @@ pub(super) fn plan(
     } else {
         plan.typed("tenants", "none", 0);
     }
-    plan.field("protocol", seen.plan);
+    plan.field("protocol", seen.live.plan(seen.fields));
     plan
 }
 
@@ -95,18 +93,12 @@ pub(super) async fn warn_of_missing_targets(
 pub(super) async fn describe_size(
     session: &Session,
     request: &BackupOptions,
-    (client, seen): (&Arc<Client>, &SourceState),
+    seen: &SourceState,
     (selected, parts): (Option<u64>, Selection),
     plan: &mut Plan,
 ) {
     let some = seen.active().take(estimate::SAMPLED_TENANTS).cloned();
-    let source = CollectionSource::new(
-        client.clone(),
-        request.collection.clone(),
-        some.collect(),
-        seen.plan,
-    );
-    let source = source.only(parts);
+    let source = seen.live.source(seen.fields, some).only(parts);
     let spelling = Spelling {
         format: request.format,
         codec: request.codec,

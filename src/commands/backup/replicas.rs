@@ -5,11 +5,12 @@ use crate::archive::Assurance;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::{Record, list_until_settled};
+use crate::commands::live::handle::Fields;
 use crate::commands::live::obligations::blocked_writes::is_block;
 use crate::error::Result;
 use crate::job::Verdict;
 use crate::journal::Note;
-use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
+use crate::weaviate::CollectionSource;
 
 /// In the job's state: true if every run so far has compared its pages with other replicas.
 const CHECKED: Note<bool> = Note::named("pages checked");
@@ -35,15 +36,14 @@ impl Backup<'_> {
             return Ok(());
         }
         let active = self.seen.active().cloned().collect();
-        list_until_settled(self.session, client, name, active, &self.active_keys()?).await
+        list_until_settled(self.session, client, name, active, &self.active_keys()).await
     }
 
     /// The ids of all objects in the active tenants, selected or not.
-    fn active_keys(&self) -> Result<CollectionSource> {
-        let (client, name) = (self.client.clone(), self.request.collection.clone());
-        let plan = ReadPlan::choose(&client, &self.definition_at_start()?, Wanted::Keys)?;
-        let active = self.seen.active().cloned().collect();
-        Ok(CollectionSource::new(client, name, active, plan))
+    fn active_keys(&self) -> CollectionSource {
+        self.seen
+            .live
+            .source(Fields::Keys, self.seen.active().cloned())
     }
 
     /// True if this run has listed as many ids as the job has `read`. A resumed run lists them again if its block leaves no
@@ -54,7 +54,7 @@ impl Backup<'_> {
         }
         self.client.clear_evidence(&self.request.collection);
         let policy = self.session.context().policy.apart();
-        let (listed, _) = reconcile::count(&policy, &self.active_keys()?, 0).await?;
+        let (listed, _) = reconcile::count(&policy, &self.active_keys(), 0).await?;
         Ok(listed == read)
     }
 

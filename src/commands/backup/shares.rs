@@ -5,12 +5,12 @@
 use crate::archive::List;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::lineage::workspace;
+use crate::commands::live::handle::Fields;
 use crate::commands::session::shares::lanes_to_plan;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{Bounds, Member};
 use crate::model::ObjectId;
-use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
 
 impl Backup<'_> {
     /// `None` unless this run plans a partitioned job.
@@ -26,9 +26,10 @@ impl Backup<'_> {
             _ if self.request.schema_only => vec![Bounds::ALL_KEYS],
             Some(wanted) => self.ranges_of_list(wanted, numbers.0)?,
             None => {
-                let (client, name) = (self.client.clone(), self.request.collection.clone());
-                let plan = ReadPlan::choose(&client, &self.definition_at_start()?, Wanted::Keys)?;
-                let source = CollectionSource::new(client, name, self.seen.chosen.clone(), plan);
+                let source = self
+                    .seen
+                    .live
+                    .source(Fields::Keys, self.seen.chosen.clone());
                 let source = source.counted(self.seen.counts.iter().cloned());
                 let policy = self.session.context().policy;
                 let ranges = source.even_ranges(&policy, numbers);

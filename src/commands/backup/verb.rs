@@ -89,7 +89,7 @@ impl Verb for Backup<'_> {
         } else {
             Vec::new()
         };
-        let source = self.source(tenants, self.seen.plan, &self.seen.counts);
+        let source = self.source(tenants, self.seen.fields, &self.seen.counts);
         let source = source.counting_unselected(self.unselected.clone());
         source.count_read(&job.receipts_in_order());
         let source = self.watching_block(source);

@@ -8,14 +8,13 @@ use crate::commands::backup::blocked_writes::watch::Watched;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::pages::Pages;
+use crate::commands::live::handle::Fields;
 use crate::commands::live::tenants::activation::ActivatingSource;
-use crate::engine::RateLimiter;
 use crate::error::{Error, Result};
 use crate::format::{Digester, Shape};
 use crate::job::Bounds;
 use crate::model::{Key, Tenant, Times};
 use crate::pipe::{Budget, Page};
-use crate::weaviate::{ReadPlan, Wanted};
 
 const PAGE: Budget = Budget::of(2_000, 4 << 20);
 
@@ -42,7 +41,7 @@ pub(super) struct LiveVersions<'a> {
     pages: Pages<Box<Watched<ActivatingSource>>>,
     /// Set if contents are read.
     shape: Option<Arc<Shape>>,
-    rate: RateLimiter,
+
     activated: &'a BTreeSet<Tenant>,
     page: std::vec::IntoIter<(Key, LiveVersion)>,
     /// The number of objects so far in tenants that were active before, selected or not.
@@ -52,19 +51,16 @@ pub(super) struct LiveVersions<'a> {
 impl Backup<'_> {
     /// Reads the contents, too, if there is a `shape` to hash them by.
     pub(super) fn live_versions(&self, shape: Option<Arc<Shape>>) -> Result<LiveVersions<'_>> {
-        let plan = match shape {
-            Some(_) => self.seen.plan,
-            None => ReadPlan::choose(&self.client, &self.definition_at_start()?, Wanted::Keys)?,
-        };
-        let keys = self.collection_source(Vec::new(), plan).keys_at_once();
+        let fields = shape.as_ref().map_or(Fields::Keys, |_| self.seen.fields);
+        let keys = self.collection_source(Vec::new(), fields).keys_at_once();
         let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
-        let source = self.source(self.seen.chosen.clone(), plan, &self.seen.counts);
+        let source = self.source(self.seen.chosen.clone(), fields, &self.seen.counts);
         let (source, all) = (self.watching_block(source), vec![Bounds::ALL_KEYS]);
-        let context = self.session.context();
+
         Ok(LiveVersions {
-            pages: Pages::of(&context.policy, "list objects", Box::new(source), all, most),
+            pages: self.seen.live.pages(Box::new(source), all, most),
             shape,
-            rate: RateLimiter::new(&context.tuning),
+
             activated: &self.seen.to_activate,
             page: Vec::new().into_iter(),
             read: 0,
@@ -115,9 +111,7 @@ impl KeyStream for LiveVersions<'_> {
             self.read += keys
                 .filter(|it| !self.activated.contains(&it.tenant))
                 .count() as u64;
-            if !self.rate.is_off() {
-                tokio::time::sleep(self.rate.after(&page)).await;
-            }
+
             self.page = self.versions_in(page)?.into_iter();
         }
     }

@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use crate::commands::check::mending::Mending;
 use crate::commands::check::report::CheckReport;
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
+use crate::commands::live::handle::Fields;
 use crate::commands::live::indexes::{IndexCheck, keys_of};
 use crate::commands::live::source::Inactive;
 use crate::commands::live::{lookup, obligations};
 use crate::commands::request::CheckOptions;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
-use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, Tenant};
-use crate::weaviate::{Client, CollectionSource, Index, ReadPlan, TenantStatus, Wanted};
+use crate::weaviate::{Client, Index, TenantStatus};
 
 /// The time that another program's batch may need between storing an object and indexing it.
 const GRACE: Duration = Duration::from_secs(30);
@@ -175,15 +175,7 @@ impl<'a> Scan<'a> {
 
     /// False if searches have failed and the window has lost a tenant.
     async fn search(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
-        let (
-            session,
-            ScanPlan {
-                client,
-                name,
-                definition,
-                ..
-            },
-        ) = (self.session, self.plan);
+        let (session, ScanPlan { client, name, .. }) = (self.session, self.plan);
         if let Some(first) = window.first().filter(|_| !self.is_grpc_confirmed) {
             lookup::confirm_grpc(session, client, name, first).await?;
             self.is_grpc_confirmed = true;
@@ -193,9 +185,8 @@ impl<'a> Scan<'a> {
             mending.resolve(&self.check, &tenants).await?;
         }
         self.check.wait_for_queue(&tenants).await?;
-        let read = ReadPlan::choose(client, definition, Wanted::Keys)?;
-        let source = CollectionSource::new(client.clone(), name.clone(), window.clone(), read);
-        let mut keys = InOrder::of(&session.context().policy, &source, vec![Bounds::ALL_KEYS]);
+        let source = self.check.live.source(Fields::Keys, window.clone());
+        let mut keys = Keys::of(&session.context().policy, &source);
         loop {
             let found = Box::pin(self.check.next(&mut keys)).await?;
             let is_last = found.is_none();

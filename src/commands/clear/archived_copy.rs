@@ -7,15 +7,15 @@ use std::sync::Arc;
 use crate::archive::Archive;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReadCounts;
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::obligations::blocked_writes::is_block;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{JobFolder, Note, State};
-use crate::model::{CollectionName, Definition, Tenant};
-use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, ReadPlan, TenantState, TenantStatus};
+use crate::model::{Definition, Tenant};
+use crate::weaviate::{TenantState, TenantStatus};
 
 /// The path of the archive.
 const SAVED: Note<String> = Note::named("saved");
@@ -30,12 +30,12 @@ pub(in crate::commands) struct ArchivedCopy {
     pub last_update: i64,
     /// True to activate inactive tenants to compare them with the archive.
     pub activates: bool,
-    pub policy: Policy,
+    pub live: Handle,
 }
 
 impl ArchivedCopy {
     /// The archive that an earlier run recorded, if any.
-    pub fn noted(state: &State, activates: bool, policy: Policy) -> Result<Option<Self>> {
+    pub fn noted(state: &State, activates: bool, live: &Handle) -> Result<Option<Self>> {
         let Some(path) = SAVED.of(state)? else {
             return Ok(None);
         };
@@ -50,19 +50,19 @@ impl ArchivedCopy {
             path,
             last_update,
             activates,
-            policy,
+            live: live.clone(),
         }))
     }
 
     /// Checks right before a deletion that the archive holds every object with the same update time.
     pub async fn check_holds_all(
         &self,
-        client: &Arc<Client>,
-        name: &CollectionName,
+
         definition: &Definition,
         tenants: &[TenantState],
         folder: &Arc<JobFolder>,
     ) -> Result<()> {
+        let (client, name, policy) = (&self.live.client, &self.live.name, self.live.policy.apart());
         let (all, to_activate): (Vec<Tenant>, BTreeSet<Tenant>) = match definition.has_tenants()? {
             false => (vec![Tenant::NONE], BTreeSet::new()),
             true => {
@@ -76,27 +76,19 @@ impl ArchivedCopy {
                 )
             }
         };
-        let plan = ReadPlan::PropertiesOverRest;
-        let source = CollectionSource::new(client.clone(), name.clone(), all.clone(), plan);
-        let source = ActivatingSource::new(
-            source,
-            client.clone(),
-            folder.clone(),
-            name.clone(),
-            &all,
-            &to_activate,
-        );
+        let source = self.live.source(Fields::Properties, all.clone());
+        let source = ActivatingSource::new(source, &self.live, folder, &all, &to_activate);
         if client.checks_replicas(name) && folder.obligations()?.iter().any(is_block) {
             let shards = client.shard_states(name).await?;
             if !shards.iter().any(|shard| shard.status.accepts_writes()) {
                 client.note_blocked(name);
             }
         }
-        let archive = Archive::open_by(Path::new(&self.path), &self.policy)?;
+        let archive = Archive::open_by(Path::new(&self.path), &policy)?;
         let active = all.iter().filter(|tenant| !to_activate.contains(tenant));
-        let mut counts = ReadCounts::new(&self.policy, client, name, active.cloned().collect());
+        let mut counts = ReadCounts::new(&policy, client, name, active.cloned().collect());
         counts.begin().await?;
-        let unarchived = reconcile::unarchived(&self.policy, &source, &archive).await?;
+        let unarchived = reconcile::unarchived(&policy, &source, &archive).await?;
         if unarchived.count > 0 {
             return Err(changed_since_backup(unarchived.count, &self.path));
         }

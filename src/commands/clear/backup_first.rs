@@ -77,7 +77,7 @@ pub(super) async fn save(
         path,
         last_update,
         activates: request.inactive == ClearInactive::Activate,
-        policy: policy.apart(),
+        live: plan.live.clone(),
     })
 }
 

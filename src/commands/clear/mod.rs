@@ -185,8 +185,7 @@ impl Operation for ClearOperation<'_> {
         // The archive that the job made before it started to delete, whatever this run asks for.
         if let Some(earlier) = earlier.filter(|it| it.continues()) {
             let activates = self.request.inactive == ClearInactive::Activate;
-            let policy = self.session.context().policy.apart();
-            plan.archived = ArchivedCopy::noted(&earlier.state, activates, policy)?;
+            plan.archived = ArchivedCopy::noted(&earlier.state, activates, &plan.live)?;
         }
         Ok(plan)
     }
@@ -387,7 +386,7 @@ fn verb<'a>(
             .tenants
             .iter()
             .any(|tenant| tenant.status != TenantStatus::Hot),
-        read_plan: plan.read_plan,
+        live: plan.live,
         counts: plan.counts,
         updated_until: match &plan.archived {
             Some(copy) => Some(copy.last_update),

@@ -10,6 +10,7 @@ use crate::commands::clear::recreate;
 use crate::commands::clear::selected::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::earlier::Earlier;
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Marks, Same, first_witnesses, is_vouched_at_home};
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::obligations::definition;
@@ -26,7 +27,7 @@ use crate::model::Tenant;
 use crate::pipe::Sink;
 use crate::weaviate::{
     Client, Collection, CollectionEraser, CollectionSource, Incarnation, ReadPlan, TenantState,
-    TenantStatus, Wanted,
+    TenantStatus,
 };
 
 /// What a clear would do.
@@ -49,8 +50,7 @@ pub struct ClearPlan {
     pub(super) incarnation: Incarnation,
     /// What identifies the collection.
     pub(super) marks: Marks,
-    /// How ids are read.
-    pub(super) read_plan: ReadPlan,
+    pub(super) live: Handle,
     /// The server's time before anything was counted, in Unix milliseconds, if it tells it.
     pub(super) server_time: Option<i64>,
     /// The objects to delete.
@@ -67,8 +67,7 @@ impl ClearPlan {
     /// The ids of what is to be deleted.
     pub(super) fn source(&self, request: &ClearOptions) -> Result<CollectionSource> {
         let chosen = chosen(request, &self.found, &self.tenants)?;
-        let (client, name) = (self.client.clone(), request.collection.clone());
-        let source = CollectionSource::new(client, name, chosen, self.read_plan);
+        let source = self.live.source(Fields::Keys, chosen);
         Ok(source.only(self.selected.selection.clone()))
     }
 
@@ -153,15 +152,15 @@ pub(in crate::commands) async fn plan_clear(
         ),
         false => (Incarnation { shards: Vec::new() }, Vec::new()),
     };
-    let seen = (&client, &found);
+    let live = Handle::new(session, &client, name, &found.definition);
+    let seen = (&live, &found);
     let selected = Selected::look(session, request, seen, &counts, server_time).await?;
     let count = selected.count.unwrap_or_else(|| total(&counts));
     let first = chosen(request, &found, &tenants)?.into_iter().next();
     if let (true, ClearMethod::ById, Some(tenant)) = (found.is_there, method, first) {
         lookup::confirm_grpc(session, &client, name, &tenant).await?;
     }
-    let read_plan = ReadPlan::choose(&client, &found.definition, Wanted::Keys)?;
-    let looked = (&*client, &found, read_plan);
+    let looked = (&*client, &found, live.plan(Fields::Keys));
     let objects = (total(&counts), selected.count);
     let mut plan = describe(
         request,
@@ -176,7 +175,7 @@ pub(in crate::commands) async fn plan_clear(
         source::describe_aliases(session, &client, name, fate, &mut plan).await?;
     }
     if session.is_dry_run {
-        let what = (&client, &found, method);
+        let what = (&live, &found, method);
         describe_size(session, request, what, &tenants, count, &mut plan).await?;
     }
     let mut marks = Marks::of_shards(incarnation.shards.clone());
@@ -184,7 +183,7 @@ pub(in crate::commands) async fn plan_clear(
         marks.add(selected.first.iter().cloned());
     } else if found.is_there && marks.need_witnesses() {
         let chosen = chosen(request, &found, &tenants)?;
-        let source = CollectionSource::new(client.clone(), name.clone(), chosen, read_plan);
+        let source = live.source(Fields::Keys, chosen);
         marks.add(first_witnesses(&policy, &source).await?);
     }
     let mut plan = ClearPlan {
@@ -200,7 +199,7 @@ pub(in crate::commands) async fn plan_clear(
         client,
         incarnation,
         marks,
-        read_plan,
+        live,
         server_time,
         selected,
     };
@@ -304,16 +303,14 @@ fn describe(
 async fn describe_size(
     session: &Session,
     request: &ClearOptions,
-    (client, found, method): (&Arc<Client>, &LiveCollection, ClearMethod),
+    (live, found, method): (&Handle, &LiveCollection, ClearMethod),
     tenants: &[TenantState],
     count: u64,
     plan: &mut Plan,
 ) -> Result<()> {
     let chosen = chosen(request, found, tenants)?;
     let some = chosen.iter().take(estimate::SAMPLED_TENANTS).cloned();
-    let name = request.collection.clone();
-    let by = ReadPlan::choose(client, &found.definition, Wanted::Everything)?;
-    let source = CollectionSource::new(client.clone(), name, some.collect(), by);
+    let source = live.source(Fields::All, some);
     let is_by_id = method == ClearMethod::ById && !request.delete_schema;
     // By id, each page takes two requests: list and delete. Tenants are counted before and after.
     let cost = Cost {

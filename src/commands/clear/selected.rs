@@ -1,16 +1,14 @@
 //! Counts the objects that match the selection of a clear, because the user confirms their number.
 
-use std::sync::Arc;
-
 use crate::commands::clear::ClearOptions;
 use crate::commands::listing::reconcile;
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{MAX_FIRST_WITNESSES, Witness};
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
 use crate::pipe::Selection;
-use crate::weaviate::{Client, CollectionSource, ReadPlan};
 
 /// The selected objects of a collection.
 pub(super) struct Selected {
@@ -26,7 +24,7 @@ impl Selected {
     pub async fn look(
         session: &Session,
         request: &ClearOptions,
-        (client, found): (&Arc<Client>, &LiveCollection),
+        (live, found): (&Handle, &LiveCollection),
         counts: &[(Tenant, u64)],
         server_time: Option<i64>,
     ) -> Result<Self> {
@@ -46,9 +44,7 @@ impl Selected {
             .with_kept("nothing was deleted")
             .with_hint("let the proxy in front of the server pass the header `Date` on"));
         }
-        let (client, name) = (client.clone(), request.collection.clone());
-        let tenants = counts.iter().map(|(tenant, _)| tenant.clone()).collect();
-        let source = CollectionSource::new(client, name, tenants, ReadPlan::PropertiesOverRest);
+        let source = live.source(Fields::Properties, counts.iter().map(|it| it.0.clone()));
         let source = source.counted(counts.iter().cloned());
         let (policy, source) = (
             session.context().policy,

@@ -11,6 +11,7 @@ use crate::commands::clear::recreate::Recreation;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance;
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::Guard;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{LastDeletion, first_witnesses};
@@ -28,7 +29,7 @@ use crate::journal::{JobFolder, State};
 use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
-    Client, Collection, CollectionEraser, CollectionSource, IdSource, ReadPlan, TenantStatus,
+    Client, Collection, CollectionEraser, CollectionSource, IdSource, TenantStatus,
 };
 
 pub(super) struct Clear<'a> {
@@ -49,8 +50,7 @@ pub(super) struct Clear<'a> {
     pub(super) activated: OnceCell<Obligation>,
     /// True if some tenants are inactive.
     pub(super) has_inactive: bool,
-    /// How ids are read.
-    pub(super) read_plan: ReadPlan,
+    pub(super) live: Handle,
     /// The number of objects in each tenant when this run started.
     pub(super) counts: Vec<(Tenant, u64)>,
     /// Objects updated after this time are not in the archive made before the clear, and are kept.
@@ -103,13 +103,12 @@ impl Clear<'_> {
         Ok(Check::Failed(error.message().to_owned()))
     }
 
-    fn source(&self, facts: &ClearFacts, plan: ReadPlan) -> CollectionSource {
+    fn source(&self, facts: &ClearFacts, fields: Fields) -> CollectionSource {
         let tenants = match self.is_by_id(facts) {
             true => self.tenants_to_clear(),
             false => Vec::new(),
         };
-        let name = self.request.collection.clone();
-        let source = CollectionSource::new(self.client.clone(), name, tenants, plan);
+        let source = self.live.source(fields, tenants);
         // If only a few ids are selected, they are requested by id.
         let all = self.counts.iter().map(|(_, count)| count).sum();
         let source = source.counted([(Tenant::NONE, all)]);
@@ -121,9 +120,7 @@ impl Clear<'_> {
         if !self.selection.selects_objects() {
             return Ok(true);
         }
-        let (client, name) = (self.client.clone(), self.request.collection.clone());
-        let (tenants, plan) = (vec![key.tenant.clone()], ReadPlan::PropertiesOverRest);
-        let source = CollectionSource::new(client, name, tenants, plan);
+        let source = self.live.source(Fields::Properties, []);
         let source = source.only(self.selection.clone());
         let page = source.these(std::slice::from_ref(key)).await?;
         Ok(!page.keys.is_empty())
@@ -159,7 +156,7 @@ impl Clear<'_> {
             let policy = self.session.context().policy;
             let began = began(&self.folder.state()?)?;
             // Over REST: gRPC may lead to a stale copy that shows other objects.
-            let source = self.source(facts, ReadPlan::KeysOverRest);
+            let source = self.source(facts, Fields::ListedKeys);
             self.wait_for_replicas(facts).await?;
             let times = (began, self.updated_until);
             let remains = reconcile::remains(&policy, &self.client, name, &source, times);
@@ -172,7 +169,7 @@ impl Clear<'_> {
 
     /// Waits while the replica that answers lacks objects, because those would neither be deleted nor reported.
     async fn wait_for_replicas(&self, facts: &ClearFacts) -> Result<()> {
-        let source = self.source(facts, ReadPlan::KeysOverRest);
+        let source = self.source(facts, Fields::ListedKeys);
         let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
         assurance::list_until_settled(self.session, &self.client, name, tenants, &source).await
     }
@@ -287,8 +284,9 @@ impl Clear<'_> {
         if !marks.need_witnesses() || !marks.witnesses.is_empty() {
             return Ok(());
         }
-        let (client, name) = (self.client.clone(), self.request.collection.clone());
-        let source = CollectionSource::new(client, name, self.tenants_to_clear(), self.read_plan)
+        let source = self
+            .live
+            .source(Fields::Keys, self.tenants_to_clear())
             .only(self.selection.clone());
         let policy = self.session.context().policy.apart();
         let first = first_witnesses(&policy, &source).await?;
@@ -381,7 +379,7 @@ impl Verb for Clear<'_> {
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let eraser = CollectionEraser::new(client, name, self.guard.clone())
             .sparing_updated_since(self.updated_until);
-        let source = self.source(facts, self.read_plan);
+        let source = self.source(facts, Fields::Keys);
         let source = source.counted(self.counts.iter().cloned());
         let witnesses = self.guard.marks().witnesses.into_iter();
         let source = IdSource::new(source)

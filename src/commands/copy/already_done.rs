@@ -111,7 +111,7 @@ async fn count_differences(
     let comparison = Comparison::new(
         session,
         request,
-        (&ends.source, &ends.found.definition),
+        planned.seen.live.clone(),
         (&ends.target, made),
         (&active, planned.renames.clone()),
     )?;

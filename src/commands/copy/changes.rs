@@ -11,21 +11,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::CopyOptions;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::receiver::{Content, ContentHasher};
 use crate::commands::session::Session;
-use crate::error::{Reaction, Result};
+use crate::error::Result;
 use crate::format::Shape;
-use crate::job::Bounds;
-use crate::model::{CollectionName, Definition, Key, Renames, Tenant, Times};
-use crate::pipe::{Page, Reject, Selection};
+use crate::model::{Definition, Key, Renames, Tenant, Times};
+use crate::pipe::{Page, Selection};
 use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted, with_names};
+use crate::weaviate::{Client, CollectionSource, with_names};
 
 /// The clocks of the nodes of one server may differ by this, in milliseconds.
 pub(super) const SKEW: i64 = 60_000;
-/// The number of differences that are handled together.
+/// The most differences that are handled together.
 pub(super) const GROUP: usize = 500;
 
 /// How an object differs between source and target.
@@ -103,40 +103,32 @@ impl Changes {
 
 /// One of the two collections.
 pub(super) struct End {
+    pub live: Handle,
     pub keys: CollectionSource,
     pub objects: CollectionSource,
     pub shape: Arc<Shape>,
 }
 
 impl End {
-    pub fn new(
-        client: &Arc<Client>,
-        (name, definition): (&CollectionName, &Definition),
-        tenants: &[Tenant],
-        (with_vectors, shape): (bool, Arc<Shape>),
-    ) -> Result<Self> {
-        let source = |wanted| {
-            let plan = ReadPlan::choose(client, definition, wanted)?;
-            let (client, name) = (client.clone(), name.clone());
-            Ok::<_, crate::error::Error>(CollectionSource::new(
-                client,
-                name,
-                tenants.to_vec(),
-                plan,
-            ))
-        };
-        Ok(End {
-            keys: source(Wanted::Keys)?,
-            objects: source(match with_vectors {
-                true => Wanted::Everything,
-                false => Wanted::Properties,
-            })?,
+    pub fn new(live: Handle, tenants: &[Tenant], with_vectors: bool, shape: Arc<Shape>) -> Self {
+        End {
+            keys: live.source(Fields::Keys, tenants.to_vec()),
+            objects: live.source(Fields::of_objects(with_vectors), tenants.to_vec()),
+            live,
             shape,
-        })
+        }
     }
-}
 
-impl End {
+    /// The current version of these objects, which must be sorted.
+    pub async fn read(&self, keys: &[Key]) -> Result<Page> {
+        self.live.these(&self.objects, keys).await
+    }
+
+    /// Like [`End::read`], and lists the objects for which the server fails. Some can never be read.
+    pub async fn readable(&self, keys: &[Key]) -> Result<Page> {
+        self.live.readable(&self.objects, keys).await
+    }
+
     fn only(self, selection: &Selection) -> Self {
         End {
             keys: self.keys.only(selection.clone()),
@@ -209,29 +201,30 @@ impl Comparison {
     pub fn new(
         session: &Session,
         request: &CopyOptions,
-        (source, definition): (&Arc<Client>, &Definition),
+        source: Handle,
         (target, made): (&Arc<Client>, &Definition),
         (tenants, renames): (&[Tenant], Renames),
     ) -> Result<Self> {
-        let with_vectors = !request.skip_vectors;
+        let (with_vectors, definition) = (!request.skip_vectors, &source.definition);
         let hidden = match request.skip_references {
             true => definition.reference_names()?,
             false => BTreeSet::new(),
         };
         let selection = request.subset.selection(definition)?;
         let shape = written_shape(made, &renames)?;
-        let one = (&request.collection, definition);
-        let two = (&request.name, made);
+        let target = Handle::new(session, target, &request.name, made);
+        // Each object counts once, at the source.
+        target.rate.lift();
         let written: Vec<Tenant> = tenants
             .iter()
             .map(|it| request.tenant_in_target(it))
             .collect();
         Ok(Comparison {
             policy: session.context().policy,
-            source: End::new(source, one, tenants, (with_vectors, shape))?
+            source: End::new(source, tenants, with_vectors, shape)
                 .only(&selection)
                 .shown_in(request.added_tenant()),
-            target: End::new(target, two, &written, (with_vectors, Shape::of(made)?))?,
+            target: End::new(target, &written, with_vectors, Shape::of(made)?),
             began: 0,
             rejected: BTreeSet::new(),
             hidden,
@@ -291,12 +284,11 @@ impl Comparison {
 
     /// All differences, found while both ends are read.
     pub fn differences(&self) -> Differences<'_> {
-        let all = || vec![Bounds::ALL_KEYS];
         // A server that was just written to sorts its memory for each page, so large pages are faster. Only the source has
         // shown how large the objects are.
         let keys = self.source.keys.keys_at_once();
-        let source = InOrder::in_pages_of(keys, &self.policy, &self.source.keys, all());
-        let target = InOrder::in_pages_of(keys, &self.policy, &self.target.keys, all());
+        let source = Keys::of(&self.policy, &self.source.keys).at_once(keys);
+        let target = Keys::of(&self.policy, &self.target.keys).at_once(keys);
         Differences {
             of: self,
             keys: KeyMerge::new(source, target),
@@ -304,30 +296,9 @@ impl Comparison {
         }
     }
 
-    /// The current version of these objects in the source.
-    pub async fn read_source(&self, keys: &[Key]) -> Result<Page> {
-        let read = || self.source.objects.these(keys);
-        self.policy.run("read changed objects", read).await
-    }
-
-    /// Those of these objects for which the source fails, with its error. Some objects can never be read.
-    pub async fn unreadable_among(&self, keys: &[Key]) -> Result<Vec<Reject>> {
-        let (mut found, mut parts) = (Vec::new(), vec![keys]);
-        while let Some(part) = parts.pop() {
-            let read = async || match self.source.objects.these(part).await {
-                Err(error) if error.reaction() == Reaction::Suspect => Ok(Some(error)),
-                read => read.map(|_| None),
-            };
-            match (self.policy.run("read rejected objects", read).await?, part) {
-                (None, _) => {}
-                (Some(error), [key]) => found.push(Reject {
-                    key: key.clone(),
-                    reason: error.message().to_owned(),
-                }),
-                (Some(_), _) => parts.extend(part.chunks(part.len().div_ceil(2).max(1))),
-            }
-        }
-        Ok(found)
+    /// The number of differences that are handled together.
+    pub fn group(&self) -> usize {
+        self.source.objects.ids_at_once().min(GROUP)
     }
 
     /// With a filter, an older object may match only since it was changed.
@@ -373,8 +344,7 @@ impl Comparison {
     }
 
     async fn contents(&self, end: &End, keys: &[Key]) -> Result<Contents> {
-        let read = || end.objects.these(keys);
-        let page = self.policy.run("compare changed objects", read).await?;
+        let page = end.read(keys).await?;
         self.hasher(end).of(&*page.objects)
     }
 
@@ -418,7 +388,7 @@ pub(super) struct ComparedGroup {
 pub(super) struct Differences<'a> {
     of: &'a Comparison,
     /// Source and target.
-    keys: KeyMerge<InOrder<'a, CollectionSource>, InOrder<'a, CollectionSource>>,
+    keys: KeyMerge<Keys<'a, CollectionSource>, Keys<'a, CollectionSource>>,
     copied: Option<VersionReader<'a>>,
 }
 
@@ -433,7 +403,7 @@ impl Differences<'_> {
     /// The next group; `None` at the end. A group may have no differences.
     pub async fn next(&mut self) -> Result<Option<ComparedGroup>> {
         let (mut found, mut doubtful) = (ComparedGroup::default(), Vec::new());
-        while found.changed.len() + doubtful.len() < GROUP {
+        while found.changed.len() + doubtful.len() < self.of.group() {
             let Some((key, pair)) = self.keys.next().await? else {
                 if found.changed.is_empty() && doubtful.is_empty() {
                     return Ok(None);

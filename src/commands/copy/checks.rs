@@ -13,6 +13,7 @@ use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::request::CATCH_UP;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReplicaCheck;
+use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::receiver::{FoundConflicts, refuse_conflicts};
@@ -21,7 +22,6 @@ use crate::event::Event;
 use crate::job::Job;
 use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
-use crate::weaviate::ReadPlan;
 
 /// The maximum number of rejected objects that are looked up in the source.
 const MAX_LOOKED_UP: usize = 1_000;
@@ -34,7 +34,7 @@ impl Member<'_> {
 
     /// The number of selected ids that any copied tenant has.
     pub async fn count_distinct_ids(&self, facts: &MemberFacts) -> Result<u64> {
-        let source = self.source(&self.copied(facts)?, ReadPlan::KeysOverRest);
+        let source = self.source(&self.copied(facts)?, Fields::ListedKeys);
         let ids = reconcile::ids(&self.session.context().policy, &source.without_counts()).await?;
         Ok(ids.len() as u64)
     }

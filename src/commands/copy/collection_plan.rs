@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::plan::alias;
 use crate::commands::copy::sync::record;
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::permissions::{self, Step};
@@ -22,7 +23,7 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::pipe::{Selection, tenant_for_all};
 use crate::weaviate::{
-    self, Client, Collection, CollectionSource, Fitted, ReadPlan, Role, with_names, with_tenants,
+    Client, Collection, CollectionSource, Fitted, Role, with_names, with_tenants,
     without_references,
 };
 
@@ -205,13 +206,7 @@ impl CollectionPlan {
         if let Some(own) = self.request.added_tenant().filter(|_| self.request.merge) {
             tenants.retain(|tenant| *tenant == own);
         }
-        let plan = ReadPlan::choose(client, found, weaviate::Wanted::Keys)?;
-        Ok(CollectionSource::new(
-            client.clone(),
-            name.clone(),
-            tenants,
-            plan,
-        ))
+        Ok(Handle::new(session, client, name, found).source(Fields::Keys, tenants))
     }
 
     fn warn_of_partial_move(&self, session: &Session) {
@@ -246,7 +241,7 @@ impl CollectionPlan {
         let Some(namesake) = group.iter().find(|it| it.request.collection == *name) else {
             return Ok(());
         };
-        let marks = namesake.seen.marks(session, name, source).await?;
+        let marks = namesake.seen.marks().await?;
         let policy = session.context().policy;
         let same = identity::ask(&policy, target, name, &marks).await?;
         if !same.is_yes() || identity::are_different_clusters(&policy, source, target).await? {

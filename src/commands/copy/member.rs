@@ -11,6 +11,7 @@ use crate::commands::copy::request::{ALIAS, COPIES_ALIASES, is_reshaped};
 use crate::commands::copy::source::{RecordedObjects, WrittenObjects};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
+use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::Guard;
 use crate::commands::live::source::{SourceState, list_aliases};
 use crate::commands::live::tenants::activation::{ActivatingSource, UNCOUNTED};
@@ -26,8 +27,8 @@ use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
-    Client, Collection, CollectionSink, CollectionSource, ReadPlan, ReferenceSink, Requirements,
-    TenantState, TenantStatus, dropped_vectors, version_numbers, with_names, with_properties,
+    Client, Collection, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus,
+    dropped_vectors, version_numbers, with_names, with_properties,
 };
 
 /// The current definitions of both ends. Applications may add properties to the source during a copy.
@@ -217,18 +218,18 @@ impl Member<'_> {
         Ok(copied.into_iter().collect())
     }
 
-    pub fn source(&self, tenants: &[Tenant], plan: ReadPlan) -> ActivatingSource {
-        let (client, name) = (self.source.clone(), self.request.collection.clone());
-        let source = CollectionSource::new(client.clone(), name.clone(), tenants.to_vec(), plan)
+    pub fn source(&self, tenants: &[Tenant], fields: Fields) -> ActivatingSource {
+        let source = self
+            .seen
+            .live
+            .source(fields, tenants.to_vec())
             .counted(self.seen.counts.iter().cloned())
             .only(self.selection.clone())
             .shown_in(self.request.added_tenant());
-        let folder = self.target.folder.clone();
         ActivatingSource::new(
             source,
-            client,
-            folder,
-            name,
+            &self.seen.live,
+            &self.target.folder,
             tenants,
             &self.seen.to_activate,
         )
@@ -268,7 +269,7 @@ impl Member<'_> {
             target.pin_automation(&found).await?;
         }
         target.confirm_grpc().await?;
-        let source = self.source(&self.copied(facts)?, self.seen.plan);
+        let source = self.source(&self.copied(facts)?, self.seen.fields);
         let is_own = |lane: &Lane| lane.member == self.number;
         let mut receipts = job.receipts_in_order();
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
@@ -315,12 +316,12 @@ impl Member<'_> {
     /// The ends of the second pass.
     pub fn reference_ends(&self, facts: &MemberFacts) -> Result<(WrittenObjects, ReferenceSink)> {
         let rejected = self.rejected(facts)?;
-        let (plan, existing) = match self.request.keeps_existing() {
-            true => (self.seen.plan, Some(self.existing_objects(facts)?)),
-            false => (ReadPlan::PropertiesOverRest, None),
+        let (fields, existing) = match self.request.keeps_existing() {
+            true => (self.seen.fields, Some(self.existing_objects(facts)?)),
+            false => (Fields::Properties, None),
         };
         let source = WrittenObjects {
-            source: self.source(&self.copied(facts)?, plan).without_counts(),
+            source: self.source(&self.copied(facts)?, fields).without_counts(),
             rejected,
             existing,
         };
@@ -342,7 +343,7 @@ impl Member<'_> {
         let comparison = Comparison::new(
             self.session,
             &self.request,
-            (&self.source, &now.source),
+            self.seen.live.with(&now.source),
             (&self.target.client, &now.target),
             (tenants, self.renames.clone()),
         )?
@@ -389,8 +390,10 @@ impl Member<'_> {
             .source_tenants(facts, &facts.followed_tenants())
             .await?
             .active;
-        let (client, name) = (self.source.clone(), self.request.collection.clone());
-        let source = CollectionSource::new(client, name, tenants, ReadPlan::PropertiesOverRest)
+        let source = self
+            .seen
+            .live
+            .source(Fields::Properties, tenants)
             .only(selection);
         let (count, _) = reconcile::count(&self.session.context().policy, &source, 0).await?;
         Ok(count)

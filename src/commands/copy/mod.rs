@@ -329,7 +329,7 @@ impl Operation for CopyOperation<'_> {
         let mut marks = Vec::new();
         for planned in group {
             let name = &planned.request.collection;
-            let found = planned.seen.marks(self.session, name, &ends.source).await?;
+            let found = planned.seen.marks().await?;
             marks.push(found.at_source(&self.identity, name));
         }
         let fill = |folder: &JobFolder| {

@@ -5,13 +5,13 @@ use crate::commands::copy::changes::{Change, Comparison};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
 use crate::commands::live::assurance::Record;
+use crate::commands::live::handle::Fields;
 use crate::error::Result;
 use crate::event::Event;
-use crate::job::{Bounds, Job};
+use crate::job::Job;
 use crate::model::Key;
-use crate::weaviate::{ReadPlan, Wanted};
 
 impl Member<'_> {
     pub(super) fn assurance(&self) -> Record<'_> {
@@ -32,12 +32,12 @@ impl Member<'_> {
         if versions.count().await? >= job.tally_of(self.number).accepted {
             return Ok(());
         }
-        let plan = ReadPlan::choose(&self.source, &self.source_definition, Wanted::Keys)?;
-        let source = self.source(&self.copied(facts)?, plan).without_counts();
+
+        let source = self
+            .source(&self.copied(facts)?, Fields::Keys)
+            .without_counts();
         let policy = self.session.context().policy;
-        self.target
-            .spread_all(InOrder::of(&policy, &source, vec![Bounds::ALL_KEYS]))
-            .await
+        self.target.spread_all(Keys::of(&policy, &source)).await
     }
 
     /// Copies the objects that only the source has, and returns their number.

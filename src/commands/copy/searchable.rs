@@ -12,13 +12,13 @@ use crate::commands::copy::request::{CATCH_UP, block_writes};
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::live::handle::Fields;
 use crate::commands::receiver::Writer;
 use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Job};
 use crate::model::{Key, Tenant};
 use crate::pipe::{Budget, Reject, Selection};
-use crate::weaviate::{ReadPlan, Wanted};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// The number of objects that are read by their ids at once.
@@ -73,7 +73,6 @@ impl CopiedObjects<'_> {
         }
         keys.set(&some, Version::Uncertain)?;
         if count < self.accepted {
-            let plan = ReadPlan::choose(&member.source, &member.source_definition, Wanted::Keys)?;
             let now = member
                 .source_tenants(self.facts, &self.facts.followed_tenants())
                 .await?;
@@ -82,7 +81,7 @@ impl CopiedObjects<'_> {
                 now.active.binary_search(it).is_ok() || member.seen.to_activate.contains(it)
             });
             let (source, policy) = (
-                member.source(&tenants, plan).without_counts(),
+                member.source(&tenants, Fields::Keys).without_counts(),
                 member.session.context().policy,
             );
             let mut pages = Pages::of(&policy, "list ids", &source, vec![Bounds::ALL_KEYS], PAGE);
@@ -119,9 +118,13 @@ impl CopiedObjects<'_> {
                 objects: Some(keys.iter().cloned().collect()),
                 ..Selection::default()
             });
-            let source = member.source(&inactive, member.seen.plan).without_counts();
-            let (policy, all) = (&copier.comparison.policy, vec![Bounds::ALL_KEYS]);
-            let mut pages = Pages::of(policy, "read objects", &source, all, PAGE);
+            let source = member
+                .source(&inactive, member.seen.fields)
+                .without_counts();
+            let mut pages = member
+                .seen
+                .live
+                .pages(&source, vec![Bounds::ALL_KEYS], PAGE);
             while let Some(page) = pages.next().await? {
                 results.push(Box::pin(copier.write(member, wanted.of(page)?)).await?);
             }

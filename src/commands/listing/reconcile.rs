@@ -9,16 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
-use crate::commands::listing::pages::Pages;
+use crate::commands::listing::keys::Keys;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Member};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
-use crate::pipe::{Budget, Source, Suspicion};
+use crate::pipe::{Source, Suspicion};
 use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, is_closed};
-
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// The result of the comparison.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +62,7 @@ pub(crate) async fn compare(
     since: Since,
 ) -> Result<(Census, u64)> {
     let archived = archive.source();
-    let archived = InOrder::of(policy, &archived, lanes_in_order(archive));
+    let archived = Keys::within(policy, &archived, lanes_in_order(archive));
     compare_keys(policy, live, archived, known, since).await
 }
 
@@ -77,7 +75,7 @@ pub(crate) async fn compare_keys(
     since: Since,
 ) -> Result<(Census, u64)> {
     let (mut census, mut listed) = (Census::default(), 0);
-    let live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let live = Keys::of(policy, live);
     let mut keys = KeyMerge::new(archived, live);
     while let Some((key, pair)) = keys.next().await? {
         listed += u64::from(!matches!(pair, Pair::First(_)));
@@ -105,8 +103,8 @@ pub(crate) async fn unarchived(
     archive: &Archive,
 ) -> Result<Unarchived> {
     let archived = archive.source();
-    let archived = InOrder::of(policy, &archived, lanes_in_order(archive));
-    let live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let archived = Keys::within(policy, &archived, lanes_in_order(archive));
+    let live = Keys::of(policy, live);
     let (mut keys, mut found) = (KeyMerge::new(archived, live), Unarchived::default());
     while let Some((_, pair)) = keys.next().await? {
         let updated = match pair {
@@ -123,7 +121,7 @@ pub(crate) async fn unarchived(
 /// The latest update time in an archive, in Unix milliseconds by the server's clock; 0 for an empty archive.
 pub(crate) async fn last_update(policy: &Policy, archive: &Archive) -> Result<i64> {
     let source = archive.source();
-    let mut archived = InOrder::of(policy, &source, source.lanes());
+    let mut archived = Keys::of(policy, &source);
     let mut last = 0;
     while let Some((_, times)) = archived.next().await? {
         last = last.max(times.updated);
@@ -133,7 +131,7 @@ pub(crate) async fn last_update(policy: &Policy, archive: &Archive) -> Result<i6
 
 /// The ids of the objects of a source, each once, even if several tenants have it.
 pub(crate) async fn ids(policy: &Policy, source: &impl Source) -> Result<BTreeSet<ObjectId>> {
-    let mut keys = InOrder::of(policy, source, source.lanes());
+    let mut keys = Keys::of(policy, source);
     let mut ids = BTreeSet::new();
     while let Some((key, _)) = keys.next().await? {
         ids.insert(key.id);
@@ -188,7 +186,7 @@ pub(crate) async fn remains(
 ) -> Result<Remains> {
     let (mut stuck, mut newer, mut unread) = (0_u64, 0_u64, 0_u64);
     let has_filters = live.has_filters();
-    let mut live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let mut live = Keys::of(policy, live);
     while let Some((key, times)) = live.next().await? {
         if has_filters && times == Times::default() {
             unread += 1;
@@ -245,7 +243,7 @@ pub(crate) async fn count(
     live: &CollectionSource,
     most: usize,
 ) -> Result<(u64, Vec<(Key, Times)>)> {
-    let mut live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let mut live = Keys::of(policy, live);
     let (mut count, mut first) = (0, Vec::new());
     while let Some((key, times)) = live.next().await? {
         if times != Times::default() {
@@ -262,7 +260,7 @@ pub(crate) async fn first(
     live: &CollectionSource,
     most: usize,
 ) -> Result<Vec<(Key, Times)>> {
-    let mut live = InOrder::of(policy, live, vec![Bounds::ALL_KEYS]);
+    let mut live = Keys::of(policy, live);
     let mut first = Vec::new();
     while first.len() < most
         && let Some(next) = live.next().await?
@@ -307,51 +305,4 @@ pub(crate) fn reasons_in(text: &str, of: Member) -> Result<BTreeMap<Key, String>
         }
     }
     Ok(keys)
-}
-
-/// Keys with their times, in order, read page by page.
-pub(crate) struct InOrder<'a, S: Source> {
-    pages: Pages<&'a S>,
-    page: std::vec::IntoIter<(Key, Times)>,
-}
-
-impl<'a, S: Source> InOrder<'a, S> {
-    pub fn of(policy: &Policy, source: &'a S, bounds: Vec<Bounds>) -> Self {
-        InOrder::in_pages_of(None, policy, source, bounds)
-    }
-
-    /// With at most this number of keys in a page; `None` for the usual size.
-    pub fn in_pages_of(
-        keys: Option<u32>,
-        policy: &Policy,
-        source: &'a S,
-        bounds: Vec<Bounds>,
-    ) -> Self {
-        let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
-        InOrder {
-            pages: Pages::of(policy, "compare ids", source, bounds, most),
-            page: Vec::new().into_iter(),
-        }
-    }
-}
-
-impl<S: Source> KeyStream for InOrder<'_, S> {
-    type Value = Times;
-    type Error = Error;
-
-    async fn next(&mut self) -> Result<Option<(Key, Times)>> {
-        loop {
-            if let Some(next) = self.page.next() {
-                return Ok(Some(next));
-            }
-            let Some(page) = self.pages.next().await? else {
-                return Ok(None);
-            };
-            let mut objects = page.times()?;
-            // The object exists, but its times are unknown.
-            let unreadable = page.unreadable.into_iter();
-            objects.extend(unreadable.map(|reject| (reject.key, Times::default())));
-            self.page = objects.into_iter();
-        }
-    }
 }

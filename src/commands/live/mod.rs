@@ -1,6 +1,7 @@
 //! A collection on a server: how it is found, recognised, read and left as it was.
 
 pub(super) mod assurance;
+pub(super) mod handle;
 pub(super) mod health;
 pub(super) mod identity;
 pub(super) mod indexes;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use serde::{Deserialize, Serialize};
 
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{Same, first_witnesses, look_at};
 use crate::commands::live::obligations::definition::active;
@@ -19,8 +20,8 @@ use crate::event::Event;
 use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{
-    Collection, CollectionSource, Incarnation, ReadPlan, SettingDifference, Wanted, automation,
-    creatable, declining_quantization, definition_holds, split_references,
+    Collection, Incarnation, SettingDifference, automation, creatable, declining_quantization,
+    definition_holds, split_references,
 };
 
 /// The target collection, ready for its tenants.
@@ -125,6 +126,11 @@ impl Target<'_> {
         }
     }
 
+    /// The handle of the collection, which has the definition `made`.
+    pub fn handle(&self, made: &Definition) -> Handle {
+        Handle::new(self.session, &self.client, &self.name, made)
+    }
+
     /// Records what identifies the collection while this job writes to it.
     async fn mark(&self, made: &Definition) -> Result<()> {
         let now = Incarnation::of(&self.client, &self.name, made).await?;
@@ -136,9 +142,7 @@ impl Target<'_> {
                 true => active(&self.client.tenants(&self.name).await?),
                 false => vec![Tenant::NONE],
             };
-            let plan = ReadPlan::choose(&self.client, made, Wanted::Keys)?;
-            let client = self.client.clone();
-            let source = CollectionSource::new(client, self.name.clone(), active, plan);
+            let source = self.handle(made).source(Fields::Keys, active);
             let policy = self.session.context().policy.apart();
             marks.add(first_witnesses(&policy, &source).await?);
         }

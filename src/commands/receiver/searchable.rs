@@ -209,8 +209,13 @@ impl Target<'_> {
             .run("find the collection", || self.current_definition())
             .await?;
         self.indexing.mender.follow(&definition)?;
+        let check = IndexCheck::new(self.session, self.client.clone(), definition)?;
+        if recent.is_some() {
+            // Writes may be blocked.
+            check.live.rate.lift();
+        }
         Ok(IndexStage {
-            check: IndexCheck::new(self.session, self.client.clone(), definition)?,
+            check,
             result: self.findability()?,
             target: self,
             writer,

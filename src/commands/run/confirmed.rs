@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Doubt, Marks, Same, ask, first_witnesses};
 use crate::commands::live::lookup;
 use crate::commands::run::outcomes::is_resumable;
@@ -12,7 +13,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::RunFolder;
 use crate::model::{CollectionName, Tenant};
-use crate::weaviate::{Client, Collection, CollectionSource, ReadPlan, TenantStatus, Wanted};
+use crate::weaviate::{Client, Collection, TenantStatus};
 
 const FILE: &str = "identity.json";
 
@@ -114,8 +115,7 @@ async fn marks_of(
             let active = tenants.iter().filter(|it| it.status == TenantStatus::Hot);
             readable = active.map(|it| Tenant::named(&it.name)).collect();
         }
-        let plan = ReadPlan::choose(client, &definition, Wanted::Keys)?;
-        let source = CollectionSource::new(client.clone(), name.clone(), readable, plan);
+        let source = Handle::new(session, client, name, &definition).source(Fields::Keys, readable);
         marks.add(first_witnesses(&policy, &source).await?);
     }
     Ok(Some(marks))

@@ -41,6 +41,8 @@ pub struct CollectionSource {
     tenant_for_all: Option<Tenant>,
     /// The maximum page size of the server, as far as it is known.
     cap: AtomicU32,
+    /// The same for objects that are read by their ids.
+    most_ids: AtomicU32,
     read_aheads: Mutex<HashMap<LaneId, ReadAhead>>,
 }
 
@@ -73,6 +75,7 @@ impl CollectionSource {
             parts: Arc::default(),
             tenant_for_all: None,
             cap: AtomicU32::new(u32::MAX),
+            most_ids: AtomicU32::new(u32::MAX),
             read_aheads: Mutex::default(),
         }
     }

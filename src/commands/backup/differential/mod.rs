@@ -18,7 +18,7 @@ use crate::commands::backup::lineage::workspace;
 use crate::commands::backup::versions::{LiveVersion, hashed};
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::count::{counted, grouped};
-use crate::error::{Kind, Reaction, Result};
+use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::format::Shape;
 use crate::job::Job;
@@ -200,20 +200,9 @@ impl Backup<'_> {
         let is_active = |key: &Key| !self.seen.to_activate.contains(&key.tenant);
         let doubtful: Vec<Key> = doubtful.filter(is_active).collect();
         let mut now: HashMap<Key, Indexed> = HashMap::new();
-        let source = self.collection_source(Vec::new(), self.seen.plan);
-        // In small parts, because nothing is known about the size of the objects.
-        for keys in doubtful.chunks(100) {
-            let policy = self.session.context().policy;
-            let read = async || match source.these(keys).await {
-                // The objects pass finds the object that is the cause.
-                Err(error)
-                    if matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge) =>
-                {
-                    Ok(Vec::new())
-                }
-                page => hashed(&page?, shape),
-            };
-            let entries = policy.run("read objects", read).await?;
+        let source = self.collection_source(Vec::new(), self.seen.fields);
+        for keys in doubtful.chunks(source.ids_at_once().min(100)) {
+            let entries = hashed(&self.seen.live.readable(&source, keys).await?, shape)?;
             now.extend(entries.into_iter().map(|it| (it.key.clone(), it)));
         }
         // One replica may lack an object that the others have. A read by id asks them.

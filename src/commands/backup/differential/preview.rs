@@ -3,11 +3,10 @@
 use super::is_too_much;
 use crate::commands::backup::{BackupOperation, BackupPlan};
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
+use crate::commands::live::handle::Fields;
 use crate::error::Result;
 use crate::event::Plan;
-use crate::job::Bounds;
-use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
 
 /// Adds the changes to the plan. Returns the number of objects to store; `None` if it is a full backup.
 pub(in crate::commands::backup) async fn preview(
@@ -15,7 +14,7 @@ pub(in crate::commands::backup) async fn preview(
     planned: &BackupPlan,
     plan: &mut Plan,
 ) -> Result<Option<u64>> {
-    let (session, client, seen) = (backup.session, &backup.client, &planned.seen);
+    let (session, seen) = (backup.session, &planned.seen);
     let Some(base) = &planned.lineage.base else {
         return Ok(None);
     };
@@ -26,19 +25,9 @@ pub(in crate::commands::backup) async fn preview(
             return Ok(None);
         }
     };
-    let keys = ReadPlan::choose(client, &planned.found.definition, Wanted::Keys)?;
-    let (name, active) = (backup.request.collection.clone(), seen.active().cloned());
-    let source = CollectionSource::new(client.clone(), name, active.collect(), keys);
-    let (source, policy) = (
-        source.only(planned.selection.clone()),
-        session.context().policy,
-    );
-    let live = InOrder::in_pages_of(
-        source.keys_at_once(),
-        &policy,
-        &source,
-        vec![Bounds::ALL_KEYS],
-    );
+    let source = seen.live.source(Fields::Keys, seen.active().cloned());
+    let source = source.only(planned.selection.clone());
+    let live = Keys::of(&seen.live.policy, &source).at_once(source.keys_at_once());
     let mut pairs = KeyMerge::new(index.entries.after(None), live);
     let (mut stored, mut deleted) = (0, 0);
     while let Some((key, pair)) = session.stop.cuts_short(pairs.next()).await? {

@@ -27,7 +27,7 @@ impl Backup<'_> {
             let tenant = entry?.key.tenant;
             tenants.extend((tenants.last() != Some(&tenant)).then_some(tenant));
         }
-        let source = self.collection_source(Vec::new(), self.seen.plan);
+        let source = self.collection_source(Vec::new(), self.seen.fields);
         let wanted = WantedObjects { list, source };
         Ok(self.activating(wanted, &tenants).without_counts())
     }

@@ -17,14 +17,8 @@ impl Recreation {
         };
         if let Some(copy) = &planned.archive {
             let kept_tenants = &kept.tenants;
-            copy.check_holds_all(
-                &self.client,
-                &self.name,
-                &kept.definition,
-                kept_tenants,
-                &self.folder,
-            )
-            .await?;
+            copy.check_holds_all(&kept.definition, kept_tenants, &self.folder)
+                .await?;
             if planned.is_blocked {
                 return Ok(());
             }

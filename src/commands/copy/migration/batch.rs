@@ -52,7 +52,7 @@ impl Copier {
 
     /// Writes the current version of these objects, which must be sorted.
     pub async fn copy(&self, member: &Member<'_>, keys: &[Key]) -> Result<Copied> {
-        self.write(member, self.comparison.read_source(keys).await?)
+        self.write(member, self.comparison.source.read(keys).await?)
             .await
     }
 
@@ -89,7 +89,7 @@ impl Copier {
     /// deleted ones.
     pub async fn delete(&self, member: &Member<'_>, keys: &[Key]) -> Result<Vec<Key>> {
         let target = &member.target;
-        let there = self.comparison.read_source(keys).await?;
+        let there = self.comparison.source.read(keys).await?;
         // Without the source, every object would look deleted.
         member.source_guard.check().await?;
         target.guard.check().await?;

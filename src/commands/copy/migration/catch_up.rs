@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 
-use crate::commands::copy::changes::{Change, Changes, Comparison, GROUP};
+use crate::commands::copy::changes::{Change, Changes, Comparison};
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
@@ -20,15 +20,16 @@ use crate::commands::copy::plan::alias;
 use crate::commands::copy::request::block_writes;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::assurance::{ReadCounts, ReplicaCheck};
+use crate::commands::live::handle::Fields;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::pipe::Reject;
-use crate::weaviate::{CollectionSource, ReadPlan, TenantState, TenantStatus, Wanted};
+use crate::weaviate::{TenantState, TenantStatus};
 
 /// How often a pass starts again because a tenant was deleted or deactivated while it was read.
 const MAX_RESTARTS: u64 = 100;
@@ -137,8 +138,8 @@ impl<'a> CatchUp<'a> {
         }
         let (began, copier) = (Instant::now(), self.follow_definition().await?);
         self.copied.set(&keys, Version::Uncertain)?;
-        for some in keys.chunks(GROUP) {
-            let unreadable = copier.comparison.unreadable_among(some).await?;
+        for some in keys.chunks(copier.comparison.group()) {
+            let unreadable = copier.comparison.source.readable(some).await?.unreadable;
             let mut readable = some.to_vec();
             readable.retain(|key| unreadable.iter().all(|it| it.key != *key));
             self.is_stuck |= !unreadable.is_empty();
@@ -284,30 +285,30 @@ impl<'a> CatchUp<'a> {
     async fn pass_over_source(&mut self, copier: &Copier) -> Result<()> {
         let parts = parts_of(&self.compared).into_iter();
         let lists = parts.map(|part| self.list_changed(&copier.comparison, part));
-        let parts = try_join_all(lists).await?;
-        for some in parts.iter().flat_map(|part| part.changed.chunks(GROUP)) {
+        let (parts, group) = (try_join_all(lists).await?, copier.comparison.group());
+        for some in parts.iter().flat_map(|part| part.changed.chunks(group)) {
             self.copy_again(copier, some).await?;
         }
-        for some in parts.iter().flat_map(|part| part.deleted.chunks(GROUP)) {
+        for some in parts.iter().flat_map(|part| part.deleted.chunks(group)) {
             self.delete(copier, some).await?;
         }
         Ok(())
     }
 
     async fn list_changed(&self, comparison: &Comparison, part: Part) -> Result<ChangedKeys> {
-        let (client, name) = (&self.member.source, &self.member.request.collection);
-        let plan = ReadPlan::choose(client, &self.member.source_definition, Wanted::Keys)?;
-        let source =
-            CollectionSource::new(client.clone(), name.clone(), self.compared.clone(), plan)
-                .only(self.member.selection.clone())
-                .shown_in(self.member.request.added_tenant());
+        let source = comparison
+            .source
+            .live
+            .source(Fields::Keys, self.compared.clone())
+            .only(self.member.selection.clone())
+            .shown_in(self.member.request.added_tenant());
         let Part { after, until } = part;
         let recorded =
             |key: &Key| key.in_tenant(&self.member.request.tenant_in_target(&key.tenant));
         let copied = self
             .copied
             .between(after.as_ref().map(recorded), until.as_ref().map(recorded));
-        let listed = InOrder::of(
+        let listed = Keys::within(
             &comparison.policy,
             &source,
             vec![Bounds::Keys { after, until }],

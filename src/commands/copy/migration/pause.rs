@@ -13,13 +13,12 @@ use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::request::{CATCH_UP, COPIES_ALIASES, first};
 use crate::commands::listing::key_merge::KeyStream;
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
 use crate::commands::live::source::list_aliases;
 use crate::commands::receiver::Target;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::job::Bounds;
 use crate::journal::{Note, State};
 use crate::weaviate::{Client, Collection};
 
@@ -142,7 +141,7 @@ async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) 
     };
     let policy = session.context().policy;
     let source = planned.target_keys(session, found).await?;
-    let (mut keys, mut count) = (InOrder::of(&policy, &source, vec![Bounds::ALL_KEYS]), 0);
+    let (mut keys, mut count) = (Keys::of(&policy, &source), 0);
     while let Some((_, times)) = keys.next().await? {
         count += u64::from(times.updated > since);
     }

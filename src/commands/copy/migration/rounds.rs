@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::catch_up::CatchUp;
+use crate::engine::RateLimiter;
 use crate::error::Result;
 use crate::job::Job;
 
@@ -34,7 +35,7 @@ pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -
 #[derive(Default)]
 pub(super) struct Rounds<'a> {
     pub members: Vec<CatchUp<'a>>,
-    /// How long the last round took.
+    /// How long the last round took, without its waits for the rate.
     pub took: Duration,
 }
 
@@ -44,16 +45,41 @@ impl Rounds<'_> {
         let mut before = u64::MAX;
         for _ in 0..MAX_ROUNDS {
             let handled = self.run(false).await?;
-            if handled <= SMALL || handled >= before {
+            if handled <= SMALL || handled >= before && !self.give_up_rate() {
                 break;
             }
-            before = handled;
+            // The round after the last slow one has all that was written meanwhile.
+            before = if handled < before { handled } else { u64::MAX };
         }
         Ok(())
     }
 
+    /// False if there was no limit.
+    fn give_up_rate(&self) -> bool {
+        let is_limited = self.rates().any(|it| !it.is_off());
+        if is_limited {
+            self.rates().for_each(RateLimiter::lift);
+            let warning =
+                "the source changes faster than --rate allows to follow; catching up at full speed";
+            self.members[0].member.session.warn(warning);
+        }
+        is_limited
+    }
+
+    fn rates(&self) -> impl Iterator<Item = &RateLimiter> {
+        self.members.iter().map(|it| &*it.member.seen.live.rate)
+    }
+
+    fn take_waited(&self) -> Duration {
+        self.rates().map(RateLimiter::take_waited).sum()
+    }
+
     /// Runs one round and returns the number of handled objects.
     pub async fn run(&mut self, writes_blocked: bool) -> Result<u64> {
+        if writes_blocked {
+            self.rates().for_each(RateLimiter::lift);
+        }
+        self.take_waited();
         let began = Instant::now();
         // A centroid is computed from the vectors that the target has at that moment.
         let mut ordered = Vec::from_iter(&mut self.members);
@@ -75,7 +101,7 @@ impl Rounds<'_> {
                 member.retry_rejected().await?;
             }
         }
-        self.took = began.elapsed();
+        self.took = began.elapsed().saturating_sub(self.take_waited());
         Ok(self.members.iter_mut().map(CatchUp::end_pass).sum())
     }
 

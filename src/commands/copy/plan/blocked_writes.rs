@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::live::assurance::check_provable;
+use crate::commands::live::handle::Fields;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{check_block, describe_block, time_to_read};
 use crate::error::Result;
 use crate::event::Plan;
-use crate::weaviate::{CollectionSource, ReadPlan, Wanted};
 
 /// To block a shard and to release it. Several are changed in parallel.
 const PER_SHARD: Duration = Duration::from_millis(2);
@@ -34,13 +34,11 @@ pub(in crate::commands::copy) async fn estimate(
 
 /// The time of the last pass, which lists the ids of both ends.
 async fn time_of_pass(session: &Session, planned: &CollectionPlan) -> Result<Duration> {
-    let (ends, seen) = (&planned.ends, &planned.seen);
+    let seen = &planned.seen;
     let shards = u32::try_from(seen.counts.len()).unwrap_or(u32::MAX);
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
-    let plan = ReadPlan::choose(&ends.source, &ends.found.definition, Wanted::Keys)?;
-    let (client, name) = (ends.source.clone(), planned.request.collection.clone());
-    let source = CollectionSource::new(client, name, tenant.into_iter().collect(), plan);
+    let source = seen.live.source(Fields::Keys, tenant);
     let policy = session.context().policy;
     let measure = || time_to_read(&source, seen.count);
     let reading = policy.run("estimate the time", measure).await?;

@@ -60,8 +60,7 @@ impl CollectionPlan {
         let now = self.seen.server_time.unwrap_or(own_time);
         let copied = alive(self.selection.clone(), source, now)?;
         if let Some(expired) = Expiry::on_arrival(copied, target, now)? {
-            let collection = (&self.ends.source, &self.request.collection);
-            let count = self.seen.count_selected(session, collection, &expired);
+            let count = self.seen.count_selected(session, &expired);
             self.cautions
                 .extend(count.await?.and_then(|it| rules.expired(it)));
         }

@@ -17,7 +17,7 @@ use crate::error::Result;
 use crate::job::ConflictPolicy;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
-use crate::weaviate::{Collection, CollectionSink, CollectionSource};
+use crate::weaviate::{Collection, CollectionSink};
 
 /// Makes the same decisions as the real run and shows the plan. Changes nothing. `has_earlier` is true if there is
 /// an unfinished job.
@@ -39,7 +39,10 @@ pub(in crate::commands::copy) async fn dry_run(
         session.show_plan(&plan);
         return decided;
     }
-    let selected = count_selected(session, planned).await?;
+    let selected = planned
+        .seen
+        .count_selected(session, &planned.selection)
+        .await?;
     let decided = decide(session, planned, group, has_earlier, selected).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.clone(),
@@ -54,9 +57,9 @@ pub(in crate::commands::copy) async fn dry_run(
     };
     describe_aliases(session, &ends.source, &request.collection, fate, &mut plan).await?;
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
-    let some = active.take(SAMPLED_TENANTS).cloned().collect();
-    let (client, name) = (ends.source.clone(), request.collection.clone());
-    let source = CollectionSource::new(client, name, some, seen.plan)
+    let source = seen
+        .live
+        .source(seen.fields, active.take(SAMPLED_TENANTS).cloned())
         .only(planned.selection.of_each_object());
     // Each page is read, written, and its ids are compared.
     let cost = Cost {
@@ -107,16 +110,6 @@ async fn decide(
     Ok(Some(counts.words(request.on_conflict)))
 }
 
-/// The number of objects that match the selection, in active tenants; `None` if everything is selected.
-async fn count_selected(session: &Session, planned: &CollectionPlan) -> Result<Option<u64>> {
-    let request = &planned.request;
-    let (client, name) = (&planned.ends.source, &request.collection);
-    let count = planned
-        .seen
-        .count_selected(session, (client, name), &planned.selection);
-    count.await
-}
-
 /// Compares every object of the active tenants.
 async fn count_conflicts(
     session: &Session,
@@ -135,11 +128,10 @@ async fn count_conflicts(
         .filter(|tenant| there.contains(&request.tenant_in_target(tenant)))
         .cloned()
         .collect();
-    let source = &ends.found.definition;
     let comparison = Comparison::new(
         session,
         request,
-        (&ends.source, source),
+        planned.seen.live.clone(),
         (&ends.target, found),
         (&active, planned.renames.clone()),
     )?

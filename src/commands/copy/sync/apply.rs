@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::commands::copy::changes::{Contents, GROUP};
+use crate::commands::copy::changes::Contents;
 use crate::commands::copy::facts::Synced;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
@@ -22,8 +22,7 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::source::{Inactive, list_aliases};
 use crate::commands::receiver::lost_blobs;
 use crate::count::{counted, some_of};
-use crate::engine::RateLimiter;
-use crate::error::{Reaction, Result};
+use crate::error::Result;
 use crate::event::Event;
 use crate::job::Verdict;
 use crate::model::{Key, ObjectId, Tenant};
@@ -37,7 +36,7 @@ pub(super) struct Follower<'a> {
     standby: Standby<'a>,
     scan: Scan,
     copier: Copier,
-    rate: RateLimiter,
+
     /// The objects that could not be copied, with the reasons.
     rejected: Mutex<BTreeMap<Key, String>>,
     /// The number of changed objects that the source has deleted since the scan.
@@ -151,7 +150,7 @@ impl<'a> Follower<'a> {
         done.tenants_deleted += deleted.len() as u64;
         Ok(Follower {
             copier: Copier::new(member, &standby.now, standby.comparison(&[])?)?,
-            rate: RateLimiter::new(&member.session.tuning),
+
             rejected: Mutex::default(),
             vanished: AtomicU64::new(0),
             done: Mutex::new(done),
@@ -186,7 +185,7 @@ impl<'a> Follower<'a> {
 
     fn batch_size(&self) -> usize {
         let asked = self.member.session.tuning.batch_size;
-        asked.map_or(GROUP, |size| (size as usize).clamp(1, GROUP))
+        (asked.unwrap_or(u32::MAX) as usize).clamp(1, self.copier.comparison.group())
     }
 
     /// A reference can be written only while the tenant is active in the collection that it refers to.
@@ -282,10 +281,8 @@ impl<'a> Follower<'a> {
     /// Writes those of these objects that differ. Returns those that only the standby has.
     async fn copy(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
-        let stop = &self.member.session.stop;
-        stop.check()?;
-        let page = self.read_source(keys).await?;
-        let pause = self.rate.after(&page);
+        self.member.session.stop.check()?;
+        let page = comparison.source.readable(keys).await?;
         let ours = standby.contents(&comparison.source, &page)?;
         let theirs = standby.read_own(comparison, keys).await?;
         let mut rejects = page.unreadable.clone();
@@ -315,28 +312,7 @@ impl<'a> Follower<'a> {
             settled.iter().for_each(|key| drop(rejected.remove(key)));
             rejected.extend(failed);
         }
-        let wait = async {
-            tokio::time::sleep(pause).await;
-            Ok(extra)
-        };
-        stop.cuts_short(wait).await
-    }
-
-    /// Reports the objects that make a request fail as unreadable.
-    async fn read_source(&self, keys: &[Key]) -> Result<Page> {
-        let comparison = &self.copier.comparison;
-        let unreadable = match comparison.source.objects.these(keys).await {
-            Ok(page) => return Ok(page),
-            Err(error) if error.reaction() == Reaction::Suspect => {
-                comparison.unreadable_among(keys).await?
-            }
-            Err(_) => Vec::new(),
-        };
-        let mut readable = keys.to_vec();
-        readable.retain(|key| unreadable.iter().all(|it| it.key != *key));
-        let mut page = comparison.read_source(&readable).await?;
-        page.unreadable.extend(unreadable);
-        Ok(page)
+        Ok(extra)
     }
 
     /// Those of these objects whose centroids an interrupted sync may have left out of the index. The server would undo a

@@ -18,13 +18,13 @@ use crate::commands::copy::facts::{MemberFacts, Synced};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::Participant;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::Version;
 use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
-use crate::job::{Bounds, Job};
+use crate::job::Job;
 use apply::Follower;
 use record::{About, Appender, Record};
 use standby::Standby;
@@ -75,20 +75,19 @@ pub(super) async fn record_standby(
     // A power failure may cost some versions. Otherwise an object without one was written by another program.
     let has_lost_versions = count < job.tally_of(member.number).accepted;
     let comparison = member.comparison(&member.definitions().await?, &member.copied(facts)?)?;
-    let (policy, all) = (&comparison.policy, vec![Bounds::ALL_KEYS]);
+
     let size = comparison.source.keys.keys_at_once();
     let target = &member.target;
     let inactive = target.inactive_tenants().await?;
     let stored = ActivatingSource::new(
         comparison.target.keys,
-        target.client.clone(),
-        target.folder.clone(),
-        target.name.clone(),
+        &comparison.target.live,
+        &target.folder,
         &member.copied(facts)?,
         &inactive,
     )
     .without_counts();
-    let listed = InOrder::in_pages_of(size, policy, &stored, all);
+    let listed = Keys::of(&comparison.policy, &stored).at_once(size);
     let mut keys = KeyMerge::new(copied.between(None, None), listed);
     let mut of_standby = Appender::to(&record.standby);
     while let Some((key, pair)) = keys.next().await? {

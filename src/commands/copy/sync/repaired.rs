@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::commands::copy::changes::End;
 use crate::commands::copy::sync::record::Record;
 use crate::commands::listing::versions::Version;
+use crate::commands::live::handle::Handle;
 use crate::commands::receiver::ContentHasher;
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -42,22 +43,16 @@ impl<'a> RepairedStandby<'a> {
     /// Durably records that these objects, which must be sorted, are written again with the contents that they have. An
     /// object that another program has changed stays that program's.
     pub async fn intend(&self, keys: &[Key]) -> Result<()> {
-        let (about, policy) = (&self.record.about, self.session.context().policy);
+        let about = &self.record.about;
         let (name, shape) = (self.definition.name()?, Shape::of(&self.definition)?);
         let hasher =
             ContentHasher::without(shape.clone(), about.source_definition.reference_names()?);
-        let end = End::new(
-            &self.client,
-            (&name, &self.definition),
-            &[],
-            (about.has_vectors(), shape),
-        )?;
+        let live = Handle::new(self.session, &self.client, &name, &self.definition);
+        let end = End::new(live, &[], about.has_vectors(), shape);
         let mut intents = Vec::new();
         for keys in keys.chunks(AT_ONCE) {
             self.session.stop.check()?;
-            let page = policy
-                .run("read the standby", || end.objects.these(keys))
-                .await?;
+            let page = end.read(keys).await?;
             let found = hasher.of(&*page.objects)?;
             for (key, expected) in keys.iter().zip(self.record.expected(keys)?) {
                 if let Some(content) = found.get(key)

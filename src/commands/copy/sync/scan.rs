@@ -6,19 +6,18 @@ use std::ops::ControlFlow;
 use jiff::Timestamp;
 
 use crate::archive::Assurance;
-use crate::commands::copy::changes::{Comparison, GROUP};
+use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::activation::{Activated, Window, windows};
 use crate::commands::copy::sync::record::Appender;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::assurance::ReplicaCheck;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
-use crate::job::Bounds;
 use crate::model::{Key, Tenant};
 use crate::weaviate::CollectionSource;
 
@@ -113,17 +112,17 @@ impl Standby<'_> {
         (source, standby): (&Comparison, &Comparison),
         scan: &mut Scan,
     ) -> Result<()> {
-        let (size, all) = (source.source.keys.keys_at_once(), || vec![Bounds::ALL_KEYS]);
+        let size = source.source.keys.keys_at_once();
         let (after, until) = (&window.after, &window.until);
         let recorded = self.record.standby.between(after.clone(), until.clone());
-        let listed = InOrder::in_pages_of(size, &standby.policy, &standby.target.keys, all());
+        let listed = Keys::of(&standby.policy, &standby.target.keys).at_once(size);
         let own = OwnObjects {
             standby: self,
             comparison: standby,
             keys: KeyMerge::new(recorded, listed),
             suspects: Vec::new(),
         };
-        let listed = InOrder::in_pages_of(size, &source.policy, &source.source.keys, all());
+        let listed = Keys::of(&source.policy, &source.source.keys).at_once(size);
         let mut keys = KeyMerge::new(listed, own);
         let mut copied = self.record.source.between(after.clone(), until.clone());
         let (mut changed, mut deleted) = (Appender::to(&scan.changed), Appender::to(&scan.deleted));
@@ -230,7 +229,7 @@ struct OwnObjects<'a> {
     standby: &'a Standby<'a>,
     comparison: &'a Comparison,
     /// The record and the listing.
-    keys: KeyMerge<VersionReader<'a>, InOrder<'a, CollectionSource>>,
+    keys: KeyMerge<VersionReader<'a>, Keys<'a, CollectionSource>>,
     /// The objects on which both disagree. A stale replica or an interrupted sync may be the cause.
     suspects: Vec<Key>,
 }
@@ -257,7 +256,7 @@ impl KeyStream for OwnObjects<'_> {
 
     async fn next(&mut self) -> Next<(), Error> {
         while let Some((key, pair)) = self.keys.next().await? {
-            if self.suspects.len() >= GROUP {
+            if self.suspects.len() >= self.comparison.group() {
                 self.check_suspects().await?;
             }
             match pair {

@@ -1,6 +1,6 @@
 //! What the last stage needs from a sync: the keys to check, and a record that knows the mended objects as its own.
 
-use crate::commands::copy::changes::{Comparison, GROUP};
+use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::receiver::Writer;
@@ -25,7 +25,7 @@ impl Writer for SyncedObjects<'_> {
     /// With these intents, the next scan accepts the same contents with another update time.
     fn before_mending<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async move {
-            for some in keys.chunks(GROUP) {
+            for some in keys.chunks(self.comparison.group()) {
                 let found = self
                     .standby
                     .read_own(self.comparison, some)

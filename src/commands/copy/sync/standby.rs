@@ -13,6 +13,7 @@ use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::sync::record::{Record, START_OVER};
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
 use crate::commands::listing::versions::Version;
+use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{Additions, ContentHasher};
 use crate::commands::session::Session;
@@ -205,10 +206,9 @@ impl<'a> Standby<'a> {
 
     /// Lists these tenants at either end, and reads objects of any tenant by their ids.
     pub fn comparison(&self, tenants: &[Tenant]) -> Result<Comparison> {
-        let (source, target) = (
-            (self.source, &self.now.source),
-            (self.target, &self.now.target),
-        );
+        let name = &self.request.collection;
+        let source = Handle::new(self.session, self.source, name, &self.now.source);
+        let target = (self.target, &self.now.target);
         let tenants = (tenants, self.renames.clone());
         let comparison = Comparison::new(self.session, self.request, source, target, tenants)?;
         Ok(comparison.only(&self.selection))
@@ -226,8 +226,7 @@ impl<'a> Standby<'a> {
 
     /// The intent for an object as earlier releases recorded it: with computed vectors.
     async fn released_intent(&self, comparison: &Comparison, key: &Key) -> Result<Option<Version>> {
-        let read = || comparison.target.objects.these(std::slice::from_ref(key));
-        let page = comparison.policy.run("read the standby", read).await?;
+        let page = comparison.target.read(std::slice::from_ref(key)).await?;
         let found = self.hasher(&comparison.target)?.of(&*page.objects)?;
         Ok(found.get(key).map(|it| Version::Updated(it.fingerprint())))
     }
@@ -253,8 +252,7 @@ impl<'a> Standby<'a> {
                 .is_some_and(|it| it.standby.is_some())
         };
         let keys: Vec<Key> = keys.iter().filter(exists).cloned().collect();
-        let read = || comparison.target.objects.these(&keys);
-        let page = comparison.policy.run("read the standby", read).await?;
+        let page = comparison.target.read(&keys).await?;
         self.contents(&comparison.target, &page)
     }
 
@@ -294,7 +292,7 @@ impl<'a> Standby<'a> {
         }
         // A repair of the indexes from another machine changes only update times.
         if !rewritten.is_empty() {
-            let page = comparison.read_source(&rewritten).await?;
+            let page = comparison.source.read(&rewritten).await?;
             let ours = self.contents(&comparison.source, &page)?;
             for key in &rewritten {
                 let both = ours.get(key).zip(found.get(key));

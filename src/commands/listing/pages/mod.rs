@@ -6,8 +6,10 @@
 mod parallel;
 
 use std::ops::Deref;
+use std::sync::Arc;
 use std::time::Instant;
 
+use crate::engine::RateLimiter;
 use crate::error::{Reaction, Result};
 use crate::job::{Bounds, Lane, LaneId};
 use crate::pipe::{Budget, Page, Portion, Source, TimeOuts};
@@ -28,7 +30,8 @@ pub(crate) struct Pages<R> {
     /// Identifies this reader to the source.
     number: LaneId,
     /// The maximum size of a page.
-    most: Budget,
+    pub(super) most: Budget,
+    rate: Option<Arc<RateLimiter>>,
     objects: u32,
     /// True if the page size no longer changes, so that the next page can be read ahead.
     is_settled: bool,
@@ -52,11 +55,18 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
             bounds: bounds.into_iter(),
             lane: None,
             number: 0,
+            rate: None,
             most,
             objects: FIRST_PAGE.min(most.objects),
             is_settled: false,
             portion: Portion::default(),
         }
+    }
+
+    /// Keeps this rate.
+    pub fn at(mut self, rate: Arc<RateLimiter>) -> Self {
+        self.rate = Some(rate);
+        self
     }
 
     /// For one of `count` readers of the same source: together their first pages are as large as that of a single
@@ -80,6 +90,9 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
             return Ok(None);
         };
         let page = self.read(&lane).await?;
+        if let Some(rate) = &self.rate {
+            rate.wait(&page, &self.policy).await?;
+        }
         self.policy.progress.touch();
         self.adapt(&page);
         if !page.is_last {

@@ -12,8 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::commands::listing::pages::Pages;
 use crate::error::{Error, Kind, Result};
 use crate::job::Bounds;
-use crate::pipe::{Budget, Page, Source};
-use crate::retry::Policy;
+use crate::pipe::{Page, Source};
 
 /// The same as the lanes of a job; more readers only add latency.
 const READERS: usize = 4;
@@ -34,25 +33,17 @@ struct Reader {
 }
 
 impl ParallelPages {
-    /// The pages of these lanes, in this order, each at most as large as `most`. `doing` describes the read in
-    /// messages.
-    pub fn of<S: Source>(
-        policy: &Policy,
-        doing: &'static str,
-        source: &Arc<S>,
-        lanes: Vec<Bounds>,
-        most: Budget,
-    ) -> Self {
+    /// The pages of these lanes, in this order. `pages` reads some of them.
+    pub fn of<S: Source>(lanes: Vec<Bounds>, pages: impl Fn(Vec<Bounds>) -> Pages<Arc<S>>) -> Self {
         let left = lanes.len();
         let mut shares = vec![Vec::new(); READERS.min(left)];
         let count = shares.len();
         for (at, bounds) in lanes.into_iter().enumerate() {
             shares[at % count].push(bounds);
         }
-        let readers = (0..).zip(shares).map(|(number, share)| {
-            let pages = Pages::of(policy, doing, source.clone(), share, most);
-            Reader::begin(pages.one_of(count, number))
-        });
+        let readers = (0..)
+            .zip(shares)
+            .map(|(number, share)| Reader::begin(pages(share).one_of(count, number)));
         ParallelPages {
             readers: readers.collect(),
             at: 0,

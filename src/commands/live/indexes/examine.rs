@@ -8,14 +8,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::listing::pages::Pages;
+use crate::commands::live::handle::Fields;
 use crate::commands::live::indexes::{Findings, IndexCheck, Miss, PAGE, for_each};
 use crate::error::{Reaction, Result};
 use crate::job::Bounds;
 use crate::model::{Key, ObjectId};
 use crate::pipe::{Budget, Page, Suspicion};
-use crate::weaviate::{
-    Client, CollectionSource, Embedding, Index, Points, ReadPlan, VectorIndex, Wanted,
-};
+use crate::weaviate::{Client, CollectionSource, Embedding, Index, Points, VectorIndex};
 
 const READ: Budget = Budget::of(PAGE as u32, 4 << 20);
 /// The number of objects that are read by their ids at once.
@@ -67,13 +66,12 @@ impl IndexCheck<'_> {
         are_suspects: bool,
         found: &mut Findings,
     ) -> Result<()> {
-        let expires = self.definition.has_ttl()?;
+        let expires = self.live.definition.has_ttl()?;
         for page in pages(keys) {
-            let (mut stored, before) =
-                (self.read(self.not_shown(page).await?)?, found.misses.len());
+            let (mut stored, before) = (self.read(self.not_shown(page).await?), found.misses.len());
             while let Some(objects) = stored.next().await? {
                 let mut misses = BTreeSet::new();
-                for node in self.client.searchers(&self.name) {
+                for node in self.live.client.searchers(&self.live.name) {
                     misses.extend(self.misses_at(node, &objects, expires).await?);
                 }
                 found.misses.extend(misses);
@@ -119,7 +117,7 @@ impl IndexCheck<'_> {
             probes.push((Index::Ids, Embedding::default()));
         }
         let mut open = BTreeSet::new();
-        for node in self.client.searchers(&self.name) {
+        for node in self.live.client.searchers(&self.live.name) {
             for (index, probe) in &probes {
                 open.extend(self.lacked(node, (index, probe), page.to_vec()).await?);
             }
@@ -211,9 +209,9 @@ impl IndexCheck<'_> {
     /// Those of these objects of one tenant that one of these graphs does not lead to.
     async fn cut_off(&self, mut keys: BTreeSet<Key>, graphs: &[Index]) -> Result<BTreeSet<Miss>> {
         keys.retain(|_| !graphs.is_empty());
-        let (mut stored, mut misses) = (self.read(keys)?, BTreeSet::new());
+        let (mut stored, mut misses) = (self.read(keys), BTreeSet::new());
         while let Some(objects) = stored.next().await? {
-            for node in self.client.searchers(&self.name) {
+            for node in self.live.client.searchers(&self.live.name) {
                 for index in graphs {
                     let keys = self.not_found_alone(node, index, &objects, false).await?;
                     misses.extend(misses_of(&objects, index, &keys, true));
@@ -224,20 +222,18 @@ impl IndexCheck<'_> {
     }
 
     /// Reads these objects of one tenant.
-    fn read(&self, wanted: BTreeSet<Key>) -> Result<StoredObjects<'_>> {
-        let plan = ReadPlan::choose(&self.client, &self.definition, Wanted::Everything)?;
-        let tenants = Vec::from_iter(wanted.first().map(|key| key.tenant.clone()));
-        let source = CollectionSource::new(self.client.clone(), self.name.clone(), tenants, plan);
-        let source = Arc::new(source);
+    fn read(&self, wanted: BTreeSet<Key>) -> StoredObjects<'_> {
+        let tenant = wanted.first().map(|key| key.tenant.clone());
+        let source = Arc::new(self.live.source(Fields::All, tenant));
         let before = |key: &Key| {
             let id = ObjectId::from_u128(key.id.to_u128().checked_sub(1)?);
             Some(Key::of(id).in_tenant(&key.tenant))
         };
         let (after, until) = (wanted.first().and_then(before), wanted.last().cloned());
         let range = vec![Bounds::Keys { after, until }];
-        Ok(StoredObjects {
+        StoredObjects {
             check: self,
-            range: Pages::of(&self.policy, "read objects", source.clone(), range, READ),
+            range: self.live.pages(source.clone(), range, READ),
             allowance: if wanted.len() > MAX_DENSITY {
                 wanted.len() * MAX_DENSITY
             } else {
@@ -247,7 +243,7 @@ impl IndexCheck<'_> {
             source,
             wanted,
             absent: Vec::new(),
-        })
+        }
     }
 }
 
@@ -278,14 +274,14 @@ impl StoredObjects<'_> {
             return self.take(&page).map(Some);
         }
         let mut keys: Vec<Key> = self.wanted.iter().take(self.by_id).cloned().collect();
-        let mut tries = self.check.policy.tries("read objects");
+        let mut tries = self.check.live.policy.tries("read objects");
         let mut suspicion = Suspicion::default();
         let page = loop {
             let error = match self.source.these(&keys).await {
                 Ok(page) => break page,
                 Err(error) => error,
             };
-            if keys.len() > 1 && (error.is_transient() || error.reaction() == Reaction::TooLarge) {
+            if keys.len() > 1 && error.is_transient() {
                 self.by_id = keys.len() / 2;
                 keys.truncate(self.by_id);
             } else if suspicion.grows_certain(&error) && error.reaction() == Reaction::Suspect {

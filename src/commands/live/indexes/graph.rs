@@ -49,7 +49,7 @@ impl IndexCheck<'_> {
             let Some((_, probe)) = probe.filter(|it| it.0 == key.tenant) else {
                 continue;
             };
-            for node in self.client.searchers(&self.name) {
+            for node in self.live.client.searchers(&self.live.name) {
                 let hits = self.search(node, self.query(key, (&index, &probe))).await?;
                 // A full answer lacks the objects that applications have changed during the search.
                 let whole = hits.filter(|hits| hits.len() < self.limit() / 10 * 9);

@@ -17,11 +17,11 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::live::handle::Handle;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Event;
-use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
-use crate::retry::Policy;
+use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use interrupted::{has_nudges, mender_of, put_back, warn_of_holes};
@@ -94,10 +94,7 @@ impl Gaps {
 /// Checks the indexes of one collection. The tenants of all keys must be active.
 pub(crate) struct IndexCheck<'a> {
     session: &'a Session,
-    policy: Policy,
-    client: Arc<Client>,
-    name: CollectionName,
-    definition: Definition,
+    pub live: Handle,
     indexes: Indexes,
     /// The most results that a search may ask for.
     limit: AtomicUsize,
@@ -114,9 +111,9 @@ pub(crate) struct IndexCheck<'a> {
 impl<'a> IndexCheck<'a> {
     /// `definition` is the one that the server has now.
     pub fn new(session: &'a Session, client: Arc<Client>, definition: Definition) -> Result<Self> {
+        let mut live = Handle::new(session, &client, &definition.name()?, &definition);
+        live.policy = live.policy.apart();
         Ok(IndexCheck {
-            policy: session.context().policy.apart(),
-            name: definition.name()?,
             indexes: Indexes::of(&definition)?,
             limit: AtomicUsize::new(MAX_RESULTS),
             reached: Mutex::default(),
@@ -125,8 +122,7 @@ impl<'a> IndexCheck<'a> {
             gaps: Mutex::default(),
             checked: AtomicU64::new(0),
             session,
-            client,
-            definition,
+            live,
         })
     }
 
@@ -146,8 +142,8 @@ impl<'a> IndexCheck<'a> {
 
     /// True if a replica may have holes that no search of this check can see.
     pub fn has_unseen_replicas(&self) -> bool {
-        let nodes = self.client.searchers(&self.name).len() - 1;
-        let replication = self.client.replication(&self.name);
+        let nodes = self.live.client.searchers(&self.live.name).len() - 1;
+        let replication = self.live.client.replication(&self.live.name);
         replication.is_some_and(|it| nodes < it.factor)
     }
 
@@ -176,7 +172,7 @@ impl<'a> IndexCheck<'a> {
             if self.checked.fetch_add(some.len() as u64, Ordering::Relaxed) == 0 {
                 self.say(&format!(
                     "check that searches find the objects of `{}`",
-                    self.name
+                    self.live.name
                 ));
             }
             self.examine(&Vec::from_iter(some), false, &mut found)
@@ -207,8 +203,9 @@ impl<'a> IndexCheck<'a> {
             let is_last = began.elapsed() >= grace;
             if !is_last {
                 let now = self
+                    .live
                     .policy
-                    .run("read the server's time", || self.client.server_time());
+                    .run("read the server's time", || self.live.client.server_time());
                 old = now.await?.unwrap_or(0) - grace.as_millis() as i64;
             }
             misses.sort();
@@ -243,11 +240,12 @@ impl<'a> IndexCheck<'a> {
     pub async fn index_again(&self, mender: &Mender, keys: &[Key]) -> Result<usize> {
         let mut done = 0;
         if !keys.is_empty() {
-            self.say(&format!("index objects of `{}` again", self.name));
+            self.say(&format!("index objects of `{}` again", self.live.name));
         }
         for some in keys.chunks(Mender::AT_ONCE) {
             self.session.stop.check()?;
             let stuck = self
+                .live
                 .policy
                 .run("index objects again", || Box::pin(mender.mend(some)));
             done += some.len() - stuck.await?.len();
@@ -259,7 +257,8 @@ impl<'a> IndexCheck<'a> {
     pub async fn resolve(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
         for some in keys.chunks(Mender::AT_ONCE) {
             self.session.stop.check()?;
-            self.policy
+            self.live
+                .policy
                 .run("index objects again", || mender.resolve(some))
                 .await?;
         }

@@ -55,8 +55,9 @@ impl Backlog {
 impl IndexCheck<'_> {
     /// The replicas of the shards of these tenants; `None` if the key may not see them.
     async fn shards(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<Vec<ShardIndexes>>> {
-        let ask = || self.client.shard_indexes(&self.name);
+        let ask = || self.live.client.shard_indexes(&self.live.name);
         let shards = self
+            .live
             .policy
             .run("ask for the state of the indexes", ask)
             .await?;
@@ -69,8 +70,11 @@ impl IndexCheck<'_> {
     /// For a key that may not see the length of a queue.
     async fn is_indexing(&self) -> Result<bool> {
         match self
+            .live
             .policy
-            .run("list shards", || self.client.is_indexing(&self.name))
+            .run("list shards", || {
+                self.live.client.is_indexing(&self.live.name)
+            })
             .await
         {
             Err(error) if error.reaction() == Reaction::Forbidden => {
@@ -96,13 +100,13 @@ impl IndexCheck<'_> {
         if self.indexes.is_empty() || tenants.is_empty() {
             return Ok(());
         }
-        let (began, name, mut backlog) = (Instant::now(), &self.name, Backlog::default());
-        let worked = self.client.age();
+        let (began, name, mut backlog) = (Instant::now(), &self.live.name, Backlog::default());
+        let worked = self.live.client.age();
         let (mut before, mut moved, mut said) = (None, began, None::<Instant>);
         loop {
-            let retries = self.policy.progress.retries();
+            let retries = self.live.policy.progress.retries();
             let left = self.shards(tenants).await?.map(|it| backlog.left_after(it));
-            if self.policy.progress.retries() > retries {
+            if self.live.policy.progress.retries() > retries {
                 // After a restart, a shard reports an empty queue until a request has loaded it.
                 self.load(tenants).await?;
                 backlog = Backlog::default();
@@ -136,15 +140,16 @@ impl IndexCheck<'_> {
     }
 
     fn is_overdue(&self, since: Instant) -> bool {
-        self.policy
+        self.live
+            .policy
             .patience
             .is_some_and(|patience| since.elapsed() > patience)
     }
 
     async fn load(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let list = |tenant| {
-            self.policy.run("list objects", move || {
-                self.client.first_keys(&self.name, tenant, 1)
+            self.live.policy.run("list objects", move || {
+                self.live.client.first_keys(&self.live.name, tenant, 1)
             })
         };
         for_each(tenants, list).await.map(drop)
@@ -155,16 +160,16 @@ impl IndexCheck<'_> {
         if self.indexes.is_empty() {
             return Ok(());
         }
-        let shards = self.definition.value()?["shardingConfig"]["actualCount"].as_u64();
+        let shards = self.live.definition.value()?["shardingConfig"]["actualCount"].as_u64();
         let shards = shards.and_then(|it| u32::try_from(it).ok()).unwrap_or(1);
         let flush = |tenant| {
-            let flush = move || Box::pin(self.client.flush(&self.name, tenant, shards));
-            self.policy.run("flush the indexes", flush)
+            let flush = move || Box::pin(self.live.client.flush(&self.live.name, tenant, shards));
+            self.live.policy.run("flush the indexes", flush)
         };
         if for_each(tenants, flush).await?.contains(&false) {
             self.note(format!(
                 "the indexes were not flushed, which needs writable shards and the permission delete_data; if the server crashes before the next write, run `elysiactl col check {}`",
-                self.name
+                self.live.name
             ));
         }
         Ok(())
@@ -177,7 +182,7 @@ impl IndexCheck<'_> {
     /// Trains PQ and SQ. Without `ASYNC_INDEXING` only an update of the definition does that, and the shards refuse
     /// writes until it has ended. True if it was requested.
     pub async fn train(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        let (name, began) = (&self.name, Instant::now());
+        let (name, began) = (&self.live.name, Instant::now());
         if self
             .shards(tenants)
             .await?
@@ -189,13 +194,13 @@ impl IndexCheck<'_> {
         }
         self.say(&format!("train the compression of `{name}`"));
         let (definition, mut why) = (
-            self.definition.value()?,
+            self.live.definition.value()?,
             "some shards have too few objects for it",
         );
         for _ in 0..TRAININGS {
             self.wait_for_training(tenants).await?;
-            let update = || self.client.update(name, &definition);
-            match self.policy.run("train the compression", update).await {
+            let update = || self.live.client.update(name, &definition);
+            match self.live.policy.run("train the compression", update).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => {
                     why = "the key may not update the definition";
                     break;
@@ -205,7 +210,7 @@ impl IndexCheck<'_> {
             match self.wait_for_training(tenants).await? {
                 Some(shards) if shards.iter().all(|it| it.compressed) => return Ok(true),
                 Some(_) => {
-                    self.pause(interval(began).max(self.policy.first_delay))
+                    self.pause(interval(began).max(self.live.policy.first_delay))
                         .await?
                 }
                 None => {
@@ -222,12 +227,13 @@ impl IndexCheck<'_> {
         &self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
-        let (name, began) = (&self.name, Instant::now());
+        let (name, began) = (&self.live.name, Instant::now());
         loop {
             let shards = self.shards(tenants).await?;
             let is_busy = match &shards {
                 Some(shards) => shards.iter().any(ShardIndexes::is_read_only),
                 None => self
+                    .live
                     .client
                     .read_only_shards(name)
                     .await

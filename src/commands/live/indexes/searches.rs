@@ -28,7 +28,7 @@ impl IndexCheck<'_> {
         (index, near): (&'q Index, &'q Embedding),
     ) -> Query<'q> {
         Query {
-            collection: &self.name,
+            collection: &self.live.name,
             tenant: &key.tenant,
             index,
             near,
@@ -131,17 +131,18 @@ impl IndexCheck<'_> {
     /// `None` if this address cannot search the index.
     pub(super) async fn search(&self, node: &Client, query: Query<'_>) -> Result<Option<Vec<Hit>>> {
         let place = (node.address().to_owned(), query.index.clone());
-        let (mut tries, mut failures) = (self.policy.tries("search"), 0);
+        let (mut tries, mut failures) = (self.live.policy.tries("search"), 0);
         loop {
             self.session.stop.check()?;
             if self.given_up.lock().contains(&place) {
                 return Ok(None);
             }
             let limit = query.limit.min(self.limit() as u32);
-            let error = match Box::pin(self.client.hits_at(node, Query { limit, ..query })).await {
-                Ok(hits) => return Ok(hits),
-                Err(error) => error,
-            };
+            let error =
+                match Box::pin(self.live.client.hits_at(node, Query { limit, ..query })).await {
+                    Ok(hits) => return Ok(hits),
+                    Err(error) => error,
+                };
             let is_forbidden = error.reaction() == Reaction::Forbidden;
             if error.reaction() == Reaction::TooLarge && limit > 1 {
                 self.limit.fetch_min(limit as usize / 2, Ordering::Relaxed);

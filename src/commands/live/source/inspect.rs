@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::archive::tenants_hash;
 use crate::commands::listing::reconcile;
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Marks, first_witnesses};
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
@@ -16,9 +17,7 @@ use crate::event::Plan;
 use crate::journal::{Note, State};
 use crate::model::{CollectionName, Tenant};
 use crate::pipe::Selection;
-use crate::weaviate::{
-    Client, CollectionSource, Incarnation, ReadPlan, TenantState, TenantStatus, Wanted,
-};
+use crate::weaviate::{Client, Incarnation, TenantState, TenantStatus};
 
 /// A hash of the names of the selected tenants.
 const SELECTED: Note<String> = Note::named("selected tenants");
@@ -49,14 +48,15 @@ pub(crate) struct SourceState {
     pub counts: Vec<(Tenant, u64)>,
     /// The server's time, in Unix milliseconds.
     pub server_time: Option<i64>,
-    /// How objects are read.
-    pub plan: ReadPlan,
+    pub live: Handle,
+    /// What the job reads of each object.
+    pub fields: Fields,
 }
 
 impl SourceState {
     pub async fn look(
         session: &Session,
-        client: &Client,
+        client: &Arc<Client>,
         found: &LiveCollection,
         reads: Reads<'_>,
         activated: &BTreeSet<String>,
@@ -92,10 +92,7 @@ impl SourceState {
         if let Some(ranges) = reads.within {
             active.retain(|tenant| ranges.iter().any(|range| range.touches(tenant)));
         }
-        let wanted = match reads.with_vectors {
-            true => Wanted::Everything,
-            false => Wanted::Properties,
-        };
+
         // Before the counts, so that these include every older object.
         let server_time = policy
             .run("read the server's time", || client.server_time())
@@ -125,7 +122,8 @@ impl SourceState {
             count: counts.iter().sum(),
             counts: active.into_iter().zip(counts).collect(),
             server_time,
-            plan: ReadPlan::choose(client, &found.definition, wanted)?,
+            live: Handle::new(session, client, name, &found.definition),
+            fields: Fields::of_objects(reads.with_vectors),
         })
     }
 
@@ -139,15 +137,13 @@ impl SourceState {
     pub async fn count_selected(
         &self,
         session: &Session,
-        (client, name): (&Arc<Client>, &CollectionName),
+
         selection: &Selection,
     ) -> Result<Option<u64>> {
         if !selection.selects_objects() {
             return Ok(None);
         }
-        let (client, name) = (client.clone(), name.clone());
-        let active = self.active().cloned().collect();
-        let source = CollectionSource::new(client, name, active, ReadPlan::PropertiesOverRest);
+        let source = self.live.source(Fields::Properties, self.active().cloned());
         let source = source.counted(self.counts.iter().cloned());
         let (policy, source) = (session.context().policy, source.only(selection.clone()));
         let count = reconcile::count(&policy, &source, 0);
@@ -155,29 +151,12 @@ impl SourceState {
         Ok(Some(count))
     }
 
-    /// A source with the ids of some tenants that hold objects.
-    pub fn filled_source(&self, client: &Arc<Client>, name: &CollectionName) -> CollectionSource {
-        let tenants = self.filled.clone();
-        CollectionSource::new(
-            client.clone(),
-            name.clone(),
-            tenants,
-            ReadPlan::PropertiesOverRest,
-        )
-    }
-
     /// What identifies the collection from now on.
-    pub async fn marks(
-        &self,
-        session: &Session,
-        name: &CollectionName,
-        client: &Arc<Client>,
-    ) -> Result<Marks> {
+    pub async fn marks(&self) -> Result<Marks> {
         let mut marks = Marks::of_shards(self.incarnation.shards.clone());
         if marks.need_witnesses() && !self.filled.is_empty() {
-            let policy = session.context().policy;
-            let source = self.filled_source(client, name);
-            marks.add(first_witnesses(&policy, &source).await?);
+            let source = self.live.source(Fields::Properties, self.filled.clone());
+            marks.add(first_witnesses(&self.live.policy, &source).await?);
         }
         Ok(marks)
     }

@@ -9,14 +9,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::Guard;
 use crate::commands::live::obligations;
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Member, Receipt};
 use crate::journal::{JobFolder, Note, Obligation};
-use crate::model::{CollectionName, Key, ObjectId, Tenant};
+use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Source};
-use crate::weaviate::{Client, CollectionSource, ReadPlan};
+use crate::weaviate::CollectionSource;
 
 /// The maximum number of inactive tenants that are activated at the same time.
 pub(crate) const WINDOW: usize = 8;
@@ -62,9 +63,8 @@ impl OfCollection for CollectionSource {
 /// A collection whose inactive tenants are activated while they are read.
 pub(crate) struct ActivatingSource<S = CollectionSource> {
     source: S,
-    client: Arc<Client>,
+    live: Handle,
     folder: Arc<JobFolder>,
-    name: CollectionName,
     /// All tenants to read, in order; true for those that must be activated.
     tenants: BTreeMap<Tenant, bool>,
     windows: tokio::sync::Mutex<HashMap<LaneId, Window>>,
@@ -82,18 +82,16 @@ impl<S: OfCollection> ActivatingSource<S> {
     /// Reads `tenants` and activates those in `asleep` for it.
     pub fn new(
         source: S,
-        client: Arc<Client>,
-        folder: Arc<JobFolder>,
-        name: CollectionName,
+        live: &Handle,
+        folder: &Arc<JobFolder>,
         tenants: &[Tenant],
         to_activate: &BTreeSet<Tenant>,
     ) -> Self {
         let with_need = |tenant: &Tenant| (tenant.clone(), to_activate.contains(tenant));
         ActivatingSource {
             source,
-            client,
-            folder,
-            name,
+            live: live.clone(),
+            folder: folder.clone(),
             tenants: tenants.iter().map(with_need).collect(),
             windows: tokio::sync::Mutex::default(),
             guard: None,
@@ -264,12 +262,11 @@ impl<S: OfCollection> ActivatingSource<S> {
     }
 
     fn keys_of(&self, tenants: Vec<Tenant>) -> CollectionSource {
-        let (client, name) = (self.client.clone(), self.name.clone());
-        CollectionSource::new(client, name, tenants, ReadPlan::KeysOverRest)
+        self.live.source(Fields::ListedKeys, tenants)
     }
 
     async fn activate(&self, tenants: &[String]) -> Result<Obligation> {
-        obligations::activate(&self.folder, &self.client, &self.name, tenants).await
+        obligations::activate(&self.folder, &self.live.client, &self.live.name, tenants).await
     }
 
     /// Counts the objects in the window and deactivates its tenants.
@@ -278,21 +275,27 @@ impl<S: OfCollection> ActivatingSource<S> {
             self.count(window.member, &window.tenants).await?;
         }
         window.is_active = false;
-        obligations::deactivate(&self.client, &self.name, &window.tenants).await?;
+        obligations::deactivate(&self.live.client, &self.live.name, &window.tenants).await?;
         self.folder.discharge(&window.owed)
     }
 
     /// Compares the number of objects in the tenants with the number that was read.
     async fn count(&self, member: Member, tenants: &[String]) -> Result<()> {
         let tenants: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
-        let counts = self.client.counts_of(&self.name, &tenants).await?;
+        let counts = self
+            .live
+            .client
+            .counts_of(&self.live.name, &tenants)
+            .await?;
         let mut uncounted = 0;
         for (tenant, count) in tenants.iter().zip(counts) {
             uncounted += u64::from(!self.has_read_all(tenant, count).await?);
         }
         if uncounted > 0 {
             let why = "an activated tenant has another count than the objects that it lists";
-            self.client.note_lacking(&self.name, why.to_owned());
+            self.live
+                .client
+                .note_lacking(&self.live.name, why.to_owned());
             let note = UNCOUNTED.of_member(member);
             let before = note.of(&self.folder.state()?)?.unwrap_or(0);
             self.folder.update_state(|state| {
@@ -305,7 +308,7 @@ impl<S: OfCollection> ActivatingSource<S> {
     /// Replicas count the objects whose deletion they have missed, some for ever. So if the count differs, a listing of
     /// each node decides, where there is one.
     async fn has_read_all(&self, tenant: &Tenant, count: u64) -> Result<bool> {
-        let (client, name, read) = (&self.client, &self.name, self.read_of(tenant));
+        let (client, name, read) = (&self.live.client, &self.live.name, self.read_of(tenant));
         if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
             return Ok(count == read);
         }

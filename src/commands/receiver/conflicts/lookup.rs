@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::contents::{Content, ContentHasher, Match};
@@ -11,7 +12,7 @@ use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};
 use crate::model::{CollectionName, Definition, Key, ObjectId};
 use crate::pipe::{Budget, Page, Source};
-use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted};
+use crate::weaviate::CollectionSource;
 
 /// The maximum size of a page of existing objects.
 const PAGE: Budget = Budget::of(2_000, 16 << 20);
@@ -21,11 +22,10 @@ const MAX_DENSITY: usize = 4;
 
 /// How existing objects are found and compared.
 pub(in crate::commands) struct ExistingObjects {
-    client: Arc<Client>,
+    live: Handle,
     inactive: Arc<InactiveTenants>,
     pub(super) name: CollectionName,
-    /// How ids are read, and how objects are.
-    plans: (ReadPlan, ReadPlan),
+    fields: Fields,
     /// The contents of the objects that are written.
     ours: ContentHasher,
     /// The contents of existing objects.
@@ -47,22 +47,14 @@ impl ExistingObjects {
         mut ours: ContentHasher,
         with_vectors: bool,
     ) -> Result<Self> {
-        let client = &target.client;
-        let wanted = match with_vectors {
-            true => Wanted::Everything,
-            false => Wanted::Properties,
-        };
         // References that the job does not write do not count.
         ours.hidden.extend(made.reference_names()?);
         ours.references = target.definition.reference_names()?;
         Ok(ExistingObjects {
-            client: client.clone(),
+            live: target.handle(made),
             inactive: target.inactive.clone(),
             name: target.name.clone(),
-            plans: (
-                ReadPlan::choose(client, made, Wanted::Keys)?,
-                ReadPlan::choose(client, made, wanted)?,
-            ),
+            fields: Fields::of_objects(with_vectors),
             theirs: ContentHasher {
                 shape: Shape::of(made)?,
                 ..ours.clone()
@@ -104,19 +96,14 @@ impl ExistingObjects {
         Ok(pairs)
     }
 
-    fn source(&self, key: &Key, plan: ReadPlan) -> CollectionSource {
-        let (client, name) = (self.client.clone(), self.name.clone());
-        CollectionSource::new(client, name, vec![key.tenant.clone()], plan)
-    }
-
     /// The existing objects among these, which are sorted and of one tenant. The pages may hold others, too.
     async fn existing(&self, keys: &[Key]) -> Result<Vec<Page>> {
         let [first, ..] = keys else {
             return Ok(Vec::new());
         };
-        let objects = self.source(first, self.plans.1);
+        let objects = self.live.source(self.fields, [first.tenant.clone()]);
         let most = keys.len() * MAX_DENSITY + 100;
-        let ids = self.source(first, self.plans.0);
+        let ids = self.live.source(Fields::Keys, [first.tenant.clone()]);
         let Some(listed) = pages_of(&ids, keys, most).await? else {
             return Ok(vec![objects.these(keys).await?]);
         };

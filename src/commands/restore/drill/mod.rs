@@ -20,7 +20,7 @@ use crate::archive::Archive;
 use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::listing::key_merge::KeyStream as _;
-use crate::commands::listing::reconcile::InOrder;
+use crate::commands::listing::keys::Keys;
 use crate::commands::live::identity::{Marks, Same, Witness, ask, check_address};
 use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, Step};
@@ -34,7 +34,6 @@ use crate::event::Plan;
 use crate::job::{Identity, JobKind};
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::model::CollectionName;
-use crate::pipe::Source as _;
 use crate::weaviate::{Collection, Role};
 pub(crate) use groups::drill_groups;
 pub(in crate::commands) use scratch::is_scratch;
@@ -335,7 +334,7 @@ async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool
     let mut marks = Marks::of_shards(header.options.incarnation.clone());
     if marks.need_witnesses() {
         let source = planned.archive.source();
-        let mut keys = InOrder::of(&policy, &source, source.lanes());
+        let mut keys = Keys::of(&policy, &source);
         // The restore reports an archive that cannot be read.
         while marks.witnesses.len() < WITNESSES
             && let Ok(Some((key, times))) = keys.next().await

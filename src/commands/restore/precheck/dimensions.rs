@@ -5,19 +5,19 @@
 //! dimensions are used; in a collection to merge into, those of its existing objects.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::archive::{Archive, Selection, dimensions};
 use crate::commands::listing::pages::Pages;
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::restore::precheck::affected::Affected;
 use crate::error::Result;
 use crate::job::{Bounds, Lane};
-use crate::model::{CollectionName, Definition, Key, Tenant, Times};
+use crate::model::{Definition, Key, Tenant, Times};
 use crate::pipe::{Budget, Source, Vector, Visit, decode_vector};
 use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted, unindexed_vectors};
+use crate::weaviate::unindexed_vectors;
 
 /// The dimensions of vectors, by tenant and vector name.
 pub(super) type Known = BTreeMap<Tenant, BTreeMap<String, usize>>;
@@ -148,18 +148,15 @@ pub(super) async fn misfits(
 }
 
 /// The readable part of a collection to merge into.
-pub(in crate::commands::restore) struct There<'a> {
-    pub client: &'a Arc<Client>,
-    pub name: &'a CollectionName,
-    pub definition: &'a Definition,
+pub(in crate::commands::restore) struct There {
+    pub live: Handle,
     /// The active tenants.
     pub tenants: Vec<Tenant>,
 }
 
-impl There<'_> {
+impl There {
     /// The dimensions of the existing vectors, for tenants and vectors that are also in the archive.
     pub async fn lengths(&self, policy: &Policy, archived: &Lengths) -> Result<Known> {
-        let plan = ReadPlan::choose(self.client, self.definition, Wanted::Everything)?;
         let names = archived.names.len();
         let is_archived = |tenant: &Tenant| archived.tenants.contains_key(tenant);
         let both: Vec<Tenant> = self
@@ -170,7 +167,7 @@ impl There<'_> {
             .collect();
         let looks = both
             .into_iter()
-            .map(|tenant| self.lengths_of(policy, tenant, plan, names));
+            .map(|tenant| self.lengths_of(policy, tenant, names));
         let found = stream::iter(looks).buffer_unordered(AT_ONCE);
         let found: Known = found.try_collect().await?;
         self.with_other_names(found)
@@ -180,11 +177,10 @@ impl There<'_> {
         &self,
         policy: &Policy,
         tenant: Tenant,
-        plan: ReadPlan,
+
         names: usize,
     ) -> Result<(Tenant, BTreeMap<String, usize>)> {
-        let (client, name) = (self.client.clone(), self.name.clone());
-        let source = CollectionSource::new(client, name, vec![tenant.clone()], plan);
+        let source = self.live.source(Fields::All, [tenant.clone()]);
         let doing = "read existing vectors";
         let mut pages = Pages::of(policy, doing, &source, vec![Bounds::ALL_KEYS], LOOK);
         let (mut seen, mut objects) = (Seen::default(), 0);
@@ -200,7 +196,7 @@ impl There<'_> {
 
     /// The unnamed vector and the only named vector may each be written with the name of the other.
     fn with_other_names(&self, mut found: Known) -> Result<Known> {
-        let vectors = self.definition.vectors()?;
+        let vectors = self.live.definition.vectors()?;
         let (name, other) = match vectors.named.as_slice() {
             [] => ("", "default"),
             [only] if !vectors.has_legacy => (only.as_str(), ""),

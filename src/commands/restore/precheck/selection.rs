@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
+use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition::active;
 use crate::commands::receiver::lost_blobs;
@@ -97,9 +98,7 @@ impl Precheck<'_> {
             lookup::confirm_grpc(self.session, self.client, self.name, tenant).await?;
         }
         let there = There {
-            client: self.client,
-            name: self.name,
-            definition: &definition,
+            live: Handle::new(self.session, self.client, self.name, &definition),
             tenants,
         };
         let policy = self.session.context().policy;

@@ -2,15 +2,19 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use crate::error::Result;
+use crate::error::{Reaction, Result};
 use crate::job::Cursor;
 use crate::model::{IdSet, Key, Tenant};
 use crate::pipe::{Budget, Mask, Masked, Page, Reject};
+use crate::weaviate::read::page::ReadPlan;
 use crate::weaviate::read::source::{CollectionSource, collect};
 
 /// The maximum number of ids in one request.
 const MAX_IDS: usize = 1_000;
+/// The size of the objects in one request.
+const BYTES: usize = 16 << 20;
 
 /// All objects are read at once instead, if there are fewer than this number for each id.
 const WORTH_READING_ALL: u64 = 50;
@@ -69,15 +73,38 @@ impl CollectionSource {
         Some(page)
     }
 
+    /// The number of objects to ask for together, so that they fit into memory and into one reply.
+    pub(crate) fn ids_at_once(&self) -> usize {
+        let fitting = BYTES / self.client.usual_object().max(1);
+        fitting
+            .min(self.most_ids.load(Ordering::Relaxed) as usize)
+            .clamp(1, MAX_IDS)
+    }
+
     async fn by_keys(&self, keys: &[Key]) -> Result<Page> {
         let mut pages = Vec::new();
-        for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-            for some in of_tenant.chunks(MAX_IDS) {
-                let tenant = &some[0].tenant;
-                let read = self
-                    .client
-                    .read_these(self.plan, &self.name, (tenant, some));
-                pages.push(read.await?);
+        for mut rest in keys.chunk_by(|one, two| one.tenant == two.tenant) {
+            while let Some(Key { tenant, .. }) = rest.first() {
+                let some = &rest[..rest.len().min(self.ids_at_once())];
+                let read =
+                    |plan| Box::pin(self.client.read_these(plan, &self.name, (tenant, some)));
+                let page = match read(self.plan).await {
+                    Err(error) if error.reaction() != Reaction::TooLarge => return Err(error),
+                    Err(_) if some.len() > 1 => {
+                        self.most_ids
+                            .fetch_min(some.len() as u32 / 2, Ordering::Relaxed);
+                        continue;
+                    }
+                    // If gRPC cannot return a single object, REST may be able to.
+                    Err(_) => read(ReadPlan::Rest).await?,
+                    Ok(page) => page,
+                };
+                if page.bytes() > BYTES {
+                    let fitting = page.len() * BYTES / page.bytes();
+                    self.most_ids.fetch_min(fitting as u32, Ordering::Relaxed);
+                }
+                pages.push(page);
+                rest = &rest[some.len()..];
             }
         }
         let bytes = pages.iter().map(|page| page.bytes()).sum();

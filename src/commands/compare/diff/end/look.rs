@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::archive::Archive;
 use crate::commands::compare::diff::end::{Holds, Live, Seen};
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::Marks;
 use crate::commands::live::identity::first_witnesses;
 use crate::commands::live::lookup;
@@ -11,7 +12,7 @@ use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::model::{CollectionName, Tenant};
 use crate::pipe::Selection;
-use crate::weaviate::{Client, CollectionSource, ReadPlan, TenantState, TenantStatus, Wanted};
+use crate::weaviate::{Client, TenantState, TenantStatus};
 
 pub(super) async fn look_live(
     session: &Session,
@@ -48,11 +49,10 @@ pub(super) async fn look_live(
     if let Some(tenant) = active.first() {
         lookup::confirm_grpc(session, &client, name, tenant).await?;
     }
-    let plan = ReadPlan::choose(&client, &found.definition, Wanted::Everything)?;
+    let handle = Handle::new(session, &client, name, &found.definition);
     let mut marks = Marks::of_shards(now.shards);
     if marks.need_witnesses() && !active.is_empty() {
-        let (plan, active) = (ReadPlan::PropertiesOverRest, active.clone());
-        let source = CollectionSource::new(client.clone(), name.clone(), active, plan);
+        let source = handle.source(Fields::Properties, active.clone());
         marks.add(first_witnesses(&policy, &source).await?);
     }
     Ok(Seen {
@@ -72,7 +72,7 @@ pub(super) async fn look_live(
             inactive,
             to_activate: None,
             tenant_for_all: None,
-            plan,
+            handle,
             counted: OnceLock::new(),
         })),
     })

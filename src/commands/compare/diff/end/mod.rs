@@ -19,6 +19,7 @@ use crate::commands::compare::diff::report::Comparison;
 use crate::commands::compare::diff::{PAGE, sort};
 use crate::commands::listing::pages::{Pages, ParallelPages};
 use crate::commands::live::assurance::{ReplicaCheck, warn_of_unproven};
+use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Doubt, Marks, Same, ask};
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::activation::{ActivatingSource, TenantsToActivate};
@@ -29,9 +30,7 @@ use crate::job::{Bounds, Tuning};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::pipe::{Budget, Selection, Source as _};
 use crate::retry::Policy;
-use crate::weaviate::{
-    Client, CollectionSource, Connection, Consistency, ReadPlan, Replicas, Role,
-};
+use crate::weaviate::{Client, Connection, Consistency, Replicas, Role};
 pub(super) use scope::Scope;
 
 /// For tenants and ranges that are read in parallel.
@@ -91,7 +90,7 @@ struct Live {
     to_activate: Option<TenantsToActivate>,
     /// The tenant in which the objects of a collection without tenants appear.
     tenant_for_all: Option<Tenant>,
-    plan: ReadPlan,
+    handle: Handle,
     /// Active tenants with their number of objects before the comparison.
     counted: OnceLock<Vec<(Tenant, u64)>>,
 }
@@ -323,15 +322,17 @@ impl Live {
             None => BTreeSet::new(),
         };
         let active: Vec<Tenant> = in_scope(&self.tenants, scope).collect();
-        let all = active.iter().chain(&inactive).cloned().collect();
+        let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
         let counts = self.count(policy, &active).await?;
         let of_tenants = ranges_of(&counts);
-        let source = self.source(scope, all, counts).only(selection);
+        let fields = Fields::of_objects(!scope.selection.without_vectors);
+        let source = self.handle.source(fields, all.clone()).counted(counts);
+        let source = source.shown_in(self.tenant_for_all.clone()).only(selection);
         let Some(to_activate) = self.to_activate.as_ref().filter(|_| !inactive.is_empty()) else {
             let source = Arc::new(source);
             if ranges.len() == 1 && of_tenants.len() > 1 {
-                let pages = ParallelPages::of(policy, READ, &source, of_tenants, SMALLER_PAGE);
-                return Ok(vec![Feed::Tenants(pages)]);
+                let pages = |lanes| self.handle.pages(source.clone(), lanes, SMALLER_PAGE);
+                return Ok(vec![Feed::Tenants(ParallelPages::of(of_tenants, pages))]);
             }
             let most = if ranges.len() == 1 {
                 PAGE
@@ -339,16 +340,15 @@ impl Live {
                 SMALLER_PAGE
             };
             let feed = |(range, number): (&Bounds, _)| {
-                let pages = Pages::of(policy, READ, source.clone(), vec![range.clone()], most);
+                let pages = self.handle.pages(source.clone(), vec![range.clone()], most);
                 Feed::Live(pages.one_of(ranges.len(), number))
             };
             return Ok(ranges.iter().zip(0..).map(feed).collect());
         };
-        let (client, folder) = (self.client.clone(), to_activate.folder.clone());
-        let all: Vec<Tenant> = active.into_iter().chain(inactive.iter().cloned()).collect();
+
         let source =
-            ActivatingSource::new(source, client, folder, self.name.clone(), &all, &inactive);
-        let pages = Pages::of(policy, READ, Arc::new(source), ranges.to_vec(), PAGE);
+            ActivatingSource::new(source, &self.handle, &to_activate.folder, &all, &inactive);
+        let pages = self.handle.pages(Arc::new(source), ranges.to_vec(), PAGE);
         Ok(vec![Feed::Activated(pages)])
     }
 
@@ -361,22 +361,6 @@ impl Live {
         // If everything is read a second time, the first count remains.
         let _ = self.counted.set(counts.clone());
         Ok(counts)
-    }
-
-    fn source(
-        &self,
-        scope: &Scope,
-        all: Vec<Tenant>,
-        counts: Vec<(Tenant, u64)>,
-    ) -> CollectionSource {
-        let plan = match scope.selection.without_vectors {
-            false => self.plan,
-            true => ReadPlan::PropertiesOverRest,
-        };
-        let (client, name) = (self.client.clone(), self.name.clone());
-        CollectionSource::new(client, name, all, plan)
-            .counted(counts)
-            .shown_in(self.tenant_for_all.clone())
     }
 }
 

@@ -3,7 +3,8 @@ use std::sync::Mutex;
 use crate::commands::listing::pages::parallel::*;
 use crate::job::{Cursor, Intent, Lane};
 use crate::model::{Key, ObjectId};
-use crate::pipe::Nothing;
+use crate::pipe::{Budget, Nothing};
+use crate::retry::Policy;
 
 /// Lanes of two pages with one object each. Records the requests.
 #[derive(Default)]
@@ -80,7 +81,8 @@ impl Source for Fake {
 fn abreast(source: &Arc<Fake>, lanes: u64) -> ParallelPages {
     let bounds = (0..lanes).map(|from| Bounds::Frames { from, to: from + 1 });
     let most = Budget::of(10, 10);
-    ParallelPages::of(&Policy::default(), "read", source, bounds.collect(), most)
+    let pages = |lanes| Pages::of(&Policy::default(), "read", source.clone(), lanes, most);
+    ParallelPages::of(bounds.collect(), pages)
 }
 
 /// The numbers of the received pages, and the kind of the error at the end, if any.
