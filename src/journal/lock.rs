@@ -52,7 +52,14 @@ impl std::fmt::Display for Holder {
 /// A lock that this process holds. Dropping it releases the lock.
 #[derive(Debug)]
 pub(super) struct Lock {
-    _file: File,
+    file: File,
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // A child process that is just starting shares the file, so closing it may not release the lock.
+        let _ = self.file.unlock();
+    }
 }
 
 impl Lock {
@@ -71,7 +78,7 @@ impl Lock {
             ));
         }
         write_holder(&mut file).doing(|| format!("cannot write `{}`", path.display()))?;
-        Ok(Lock { _file: file })
+        Ok(Lock { file })
     }
 }
 
@@ -83,7 +90,10 @@ pub(super) fn holder(path: &Path) -> Result<(bool, Option<Holder>)> {
         Err(cause) => return Err(cause).doing(|| format!("cannot open `{}`", path.display())),
     };
     match file.try_lock_shared() {
-        Ok(()) => Ok((false, None)),
+        Ok(()) => {
+            drop(Lock { file });
+            Ok((false, None))
+        }
         Err(TryLockError::WouldBlock) => Ok((true, read_holder(&mut file))),
         Err(TryLockError::Error(cause)) => Err(cannot_lock(cause, path)),
     }
@@ -198,6 +208,16 @@ pub(super) fn is_older(path: &Path, age: Duration) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_lock_is_released_although_a_child_still_has_its_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("lock");
+        let lock = Lock::take(&path, "the job").unwrap();
+        let _inherited = lock.file.try_clone().unwrap();
+        drop(lock);
+        Lock::take(&path, "the job").unwrap();
+    }
 
     #[test]
     fn a_file_system_without_locks_is_refused_with_a_hint() {
