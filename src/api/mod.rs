@@ -18,6 +18,7 @@
 //! The calls need a Tokio runtime with several threads. `examples/round_trip.rs` is a whole program.
 
 mod options;
+mod test_hooks;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -65,7 +65,8 @@ async fn bring(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a server: set ELYSIACTL_TEST_URL"]
 async fn every_kind_of_collection_comes_back_equal_by_every_layout() {
-    let bad = support::matrix::table(&server(), "ElysiactlLiveKind", session_for_real_server).await;
+    let bad =
+        support::matrix::table(&server(), 1, "ElysiactlLiveKind", session_for_real_server).await;
     assert!(bad.is_empty(), "{}", bad.join("\n"));
 }
 

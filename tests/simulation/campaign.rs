@@ -24,6 +24,8 @@ pub struct Figures {
     counts: BTreeMap<String, u64>,
     /// The seeds of each kind of finding.
     pub findings: BTreeMap<String, Vec<u64>>,
+    /// True if some finding is more than a refusal.
+    pub has_harm: bool,
 }
 
 impl Figures {
@@ -71,7 +73,13 @@ pub fn run(plans: impl Iterator<Item = Plan> + Send) -> Figures {
             for (name, count) in history.figures.counts {
                 total.add(name, count);
             }
-            if let Err(Finding { what, details }) = verdict {
+            if let Err(Finding {
+                what,
+                details,
+                is_refusal,
+            }) = verdict
+            {
+                total.has_harm |= !is_refusal;
                 let (kind, seed) = (format!("{}: {what}", history.verb), plan.seed);
                 println!("=== seed {seed}: {kind}: {details}\n{:?}", plan.setup);
                 println!("{}", history.trace);
@@ -178,6 +186,6 @@ impl History {
             self.sites.delete_collection(Site::Spare, &task.target);
         }
         tidy_up(&self.sites);
-        Ok(())
+        outcome.refusal.map_or(Ok(()), Err)
     }
 }

@@ -18,6 +18,8 @@ pub struct Finding {
     /// The same words for all findings of a kind.
     pub what: String,
     pub details: String,
+    /// True if the program has only given up under faults. A time-out on a busy machine can cause that.
+    pub is_refusal: bool,
 }
 
 impl Finding {
@@ -25,6 +27,14 @@ impl Finding {
         Finding {
             what: what.to_owned(),
             details: details.into(),
+            is_refusal: false,
+        }
+    }
+
+    pub fn refusal(what: &str, details: impl Into<String>) -> Self {
+        Finding {
+            is_refusal: true,
+            ..Finding::new(what, details)
         }
     }
 }
@@ -56,6 +66,8 @@ pub struct Outcome {
     pub entries_before_last_run: usize,
     /// The objects of the collection that somebody else has put in the place of the target.
     pub foreign: Option<Vec<Dumped>>,
+    /// A refusal without a reason. The step is still judged, because it may also have done harm.
+    pub refusal: Option<Finding>,
     /// Standard error of all runs.
     pub printed: String,
 }
@@ -228,7 +240,7 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         _ => false,
     };
     let what = format!("exit code {code} without a reason");
-    require(has_reason, &what, &outcome.struck)
+    require(has_reason, &what, &outcome.struck).map_err(|it| Finding::refusal(&what, it.details))
 }
 
 /// Judges a step that has ended, and brings the model up to date.

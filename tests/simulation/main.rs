@@ -51,11 +51,11 @@ fn every_history_keeps_the_promises() {
     };
     let mut figures = campaign::run(seeds.map(plan));
     println!("{figures}");
-    if seed.is_none() && end.is_none() {
-        // A race that shows once is for a campaign to find. The ordinary run fails only for a seed that fails again.
+    if seed.is_none() && end.is_none() && !figures.has_harm {
+        // A refusal that a busy machine has caused does not come again.
         figures = campaign::run(figures.findings.into_values().flatten().map(plan));
     }
-    assert!(figures.findings.is_empty());
+    assert!(figures.findings.is_empty(), "{figures}");
 }
 
 #[test]

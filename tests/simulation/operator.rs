@@ -16,7 +16,7 @@ use crate::faults::{Fault, Strike};
 use crate::judge::{self, Finding, Outcome, Verdict};
 use crate::model::Ledger;
 use crate::plan::{Attempt, Recovery};
-use crate::run::{MOST_REQUESTS, Run, lift_blocks};
+use crate::run::{Run, lift_blocks};
 use crate::sites::{Site, Sites};
 
 /// The number of runs without faults. More than one, because a time-out of a busy machine may end a run.
@@ -90,7 +90,8 @@ impl Operator<'_> {
                 Some(8) if ended.stderr.contains(NEEDS_ID) || self.must_restart(&ended) => {}
                 Some(8) if ended.stderr.contains(NEEDS_PLAN) && self.may_need_plan() => {}
                 Some(code) if is_calm || code == 3 || code == 13 => {
-                    judge::exit_code(self.sites, self.task, &self.outcome, code)?;
+                    self.outcome.refusal =
+                        judge::exit_code(self.sites, self.task, &self.outcome, code).err();
                     return Ok(true);
                 }
                 _ => {}
@@ -98,7 +99,8 @@ impl Operator<'_> {
             last = Some(ended);
         }
         let what = "the command does not finish after the faults have stopped";
-        Err(Finding::new(what, ""))
+        self.outcome.refusal = Some(Finding::refusal(what, ""));
+        Ok(true)
     }
 
     /// True if an interrupted `--restart` has deleted the target, so that the program asks for another one.
@@ -348,8 +350,8 @@ impl Operator<'_> {
             let (text, code) = (&ended.stderr, ended.code);
             writeln!(self.trace, "{text}-> {which}exit code {code:?}").unwrap();
             self.outcome.printed.push_str(text);
-            if text.contains("panicked at") || code.is_none() && !has_crashed {
-                let what = if report.requests > MOST_REQUESTS {
+            if report.is_endless || text.contains("panicked at") || code.is_none() && !has_crashed {
+                let what = if report.is_endless {
                     "a run does not end"
                 } else {
                     "the program dies"

@@ -16,7 +16,9 @@ use crate::faults::{Counted, Fault, Strike};
 use crate::sites::{Request, Site, Sites};
 
 /// A run with more requests does not end by itself.
-pub const MOST_REQUESTS: u32 = 20_000;
+const MOST_REQUESTS: u32 = 20_000;
+/// Nor does one that takes longer. A wait for the repair of replicas takes 75 seconds.
+const TIME_LIMIT: Duration = Duration::from_mins(5);
 
 const BUCKET_FULL: StoreFault = StoreFault::Answer(
     507,
@@ -42,7 +44,8 @@ pub struct Report {
     pub second: Option<Ended>,
     /// Each fault that has struck, with its request.
     pub struck: Vec<(Fault, String)>,
-    pub requests: u32,
+    /// True if it was killed at one of the limits.
+    pub is_endless: bool,
     /// True if some request was to change a server.
     pub has_effects: bool,
 }
@@ -85,6 +88,10 @@ impl Run<'_> {
         disturber.pid = Pid::from_raw(running.pid());
         drop(disturber);
 
+        let is_late = !running.ends_within(TIME_LIMIT);
+        if is_late {
+            running.signal(Signal::KILL);
+        }
         running.wait_for_output();
         let mut disturber = state.lock().unwrap();
         disturber.pid = None;
@@ -103,7 +110,7 @@ impl Run<'_> {
             ended,
             second,
             struck,
-            requests,
+            is_endless: is_late || requests > MOST_REQUESTS,
             has_effects,
         }
     }

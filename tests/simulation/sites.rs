@@ -179,8 +179,6 @@ impl Sites {
         command
             .args(shlex::split(line).unwrap())
             .envs(self.bucket.environment())
-            // The bucket has no TLS, and loading them would take a fifth of all time.
-            .env("AWS_DISABLE_SYSTEM_CERTIFICATES", "true")
             .env("WEAVIATE_URL", server.url())
             .env("WEAVIATE_GRPC_URL", server.grpc_url())
             .env("ELYSIACTL_TRANSPORT", self.setup.transport)

@@ -22,7 +22,7 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
             let last = path.rsplit('/').next().unwrap().len().min(20);
             (it.method.clone(), last)
         };
-        let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
+        let is_whole = support::sample::is_whole();
         let (mut seen, mut with_scratch) = (Vec::new(), 0);
         for (number, pair) in (2..).zip(requests.windows(2)) {
             let step = (kind(&pair[0]), kind(&pair[1]));
@@ -30,7 +30,7 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
                 continue;
             }
             seen.push(step);
-            for verb in ["resume", "cancel"] {
+            for verb in support::sample::of_row(seen.len(), 2, ["resume", "cancel"]) {
                 let (world, _) = spare(&source);
                 world.run_killed(&drill, number, ("", "/v1"), Moment::After);
                 with_scratch += usize::from(!world.store().collections().is_empty());
@@ -41,7 +41,10 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
                 assert_clean(&world);
             }
         }
-        assert!(with_scratch >= 20, "{with_scratch} kills of {name}");
+        assert!(
+            with_scratch >= support::sample::size(10, 20),
+            "{with_scratch} kills of {name}"
+        );
     }
 }
 

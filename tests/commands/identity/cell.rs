@@ -8,7 +8,7 @@ use elysiactl::error::Result;
 use elysiactl::job::JobId;
 use elysiactl::sandbox::{Activity, Dumped, Fault, Rule, Sandbox, Store, When};
 use elysiactl::weaviate::Connection;
-use support::rest;
+use support::{api, rest};
 
 use crate::identity::world::{Kind, NAME, OBJECTS, Situation, Verb, Way, World};
 
@@ -127,7 +127,7 @@ impl Cell {
         let here = rest(&world.here);
         let session = world.session(Unfinished::Refuse);
         if self.verb == Verb::Restore {
-            let saved = commands::backup(&session, &world.backup(&here)).await;
+            let saved = api::backup(&session, &world.backup(&here)).await;
             world.archive = saved.unwrap().archive;
             world.here.store().restore(&Store::new().snapshot());
         }
@@ -164,18 +164,13 @@ impl Cell {
         is_agreed: bool,
     ) -> Result<u8> {
         let outcome = match self.verb {
-            Verb::Backup => commands::backup(session, &world.backup(connection)).await,
-            Verb::Restore => commands::restore(session, &world.restore(connection)).await,
+            Verb::Backup => api::backup(session, &world.backup(connection)).await,
+            Verb::Restore => api::restore(session, &world.restore(connection)).await,
             Verb::CopyTo | Verb::CopyFrom => {
-                commands::copy(session, &world.copy(connection, self.verb)).await
+                api::copy_group(session, &[world.copy(connection, self.verb)]).await
             }
             Verb::ClearById | Verb::ClearByCreation | Verb::ClearDeleted => {
-                let request = world.clear(connection, self.verb);
-                let plan = commands::plan_clear(session, &request).await?;
-                if !plan.is_resumed && !is_agreed {
-                    return Ok(15);
-                }
-                commands::clear(session, &request, plan).await
+                api::clear(session, &world.clear(connection, self.verb), is_agreed).await
             }
         };
         outcome.map(|outcome| outcome.exit_code)
@@ -187,41 +182,20 @@ impl Cell {
             _ => Unfinished::Resume,
         });
         session.is_moved = matches!(self.situation, Situation::Moved | Situation::VouchedWrongly);
+        let runner = if self.verb.is_copy() {
+            let (source, target) = world.ends(connection, self.verb);
+            api::runner(&session, &target).source(source)
+        } else {
+            api::runner(&session, connection)
+        };
         match self.way {
             Way::Resume => self.run(world, &session, connection, false).await,
-            Way::Restart => {
-                if self.verb == Verb::Restore {
-                    let requests = [world.restore(connection)];
-                    commands::restart_questions(&session, &requests).await?;
-                }
-                if self.verb.is_copy() {
-                    let request = world.copy(connection, self.verb);
-                    commands::copy_questions(&session, std::slice::from_ref(&request)).await?;
-                }
-                self.run(world, &session, connection, true).await
-            }
+            Way::Restart => self.run(world, &session, connection, true).await,
             Way::JobsResume => {
-                let id = the_job(&session);
-                let resumed = match self.verb.is_copy() {
-                    true => {
-                        let (source, target) = world.ends(connection, self.verb);
-                        commands::resume_copy(&session, &id, (&source, &target)).await
-                    }
-                    false => commands::resume_job(&session, &id, connection).await,
-                };
-                resumed.map(|outcome| outcome.exit_code)
+                let outcomes = runner.resume(&the_job(&session)).await?;
+                Ok(api::only(&outcomes)?.exit_code)
             }
-            Way::Cancel => {
-                let id = the_job(&session);
-                let cancelled = match self.verb.is_copy() {
-                    true => {
-                        let (source, target) = world.ends(connection, self.verb);
-                        commands::cancel_copy(&session, &id, (&source, &target), false).await
-                    }
-                    false => commands::cancel_job(&session, &id, connection, false).await,
-                };
-                cancelled.map(|()| 0)
-            }
+            Way::Cancel => runner.test_cancel(&the_job(&session)).await.map(|()| 0),
         }
     }
 

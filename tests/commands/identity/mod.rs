@@ -20,15 +20,19 @@ const AT_ONCE: usize = 6;
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn no_verb_continues_with_another_collection() {
     let (mut wrong, mut count) = (Vec::new(), 0);
+    let expected = |cell: &Cell| {
+        cell.expected()
+            .filter(|_| support::sample::is_chosen(format!("{cell:?}"), 3))
+    };
     let all = rows()
         .flat_map(cells)
-        .filter(|cell| cell.expected().is_some());
+        .filter(|cell| expected(cell).is_some());
     let played = futures_util::stream::iter(all).map(|cell| tokio::spawn(cell.play()));
     let mut played = played.buffered(AT_ONCE);
     for row in rows() {
         let mut codes = String::new();
         for cell in cells(row) {
-            let Some(expected) = cell.expected() else {
+            let Some(expected) = expected(&cell) else {
                 codes += "   -";
                 continue;
             };

@@ -1,9 +1,10 @@
 //! Restores that the table does not cover: finished ones that are requested again, and those that have not written
 //! anything yet.
 
-use elysiactl::commands::{self, Unfinished};
+use elysiactl::commands::Unfinished;
 use elysiactl::sandbox::{Activity, Dumped, Fault, RequestInfo, Rule, Store, When};
 use elysiactl::weaviate::Connection;
+use support::api;
 use support::rest;
 
 use crate::identity::world::{Kind, NAME, OBJECTS, Situation, World, create};
@@ -12,7 +13,7 @@ use crate::identity::world::{Kind, NAME, OBJECTS, Situation, World, create};
 pub async fn archived(kind: Kind) -> World {
     let mut world = World::new(kind).await;
     let request = world.backup(&rest(&world.here));
-    let saved = commands::backup(&world.session(Unfinished::Refuse), &request).await;
+    let saved = api::backup(&world.session(Unfinished::Refuse), &request).await;
     world.archive = saved.unwrap().archive;
     world.here.store().restore(&Store::new().snapshot());
     world
@@ -20,7 +21,7 @@ pub async fn archived(kind: Kind) -> World {
 
 async fn restore(world: &World, server: &Connection) -> u8 {
     let session = world.session(Unfinished::Resume);
-    match commands::restore(&session, &world.restore(server)).await {
+    match api::restore(&session, &world.restore(server)).await {
         Ok(outcome) => outcome.exit_code,
         Err(error) => error.kind().exit_code(),
     }
@@ -150,9 +151,7 @@ async fn new_objects_in_other_tenants_do_not_hide_that_one_lost_its_objects() {
         }
 
         let session = world.session(Unfinished::Resume);
-        let outcome = commands::restore(&session, &world.restore(&here))
-            .await
-            .unwrap();
+        let outcome = api::restore(&session, &world.restore(&here)).await.unwrap();
         if is_created_again {
             assert_eq!((outcome.exit_code, store.count(NAME)), (3, OBJECTS + 40));
             let notes = [
@@ -177,9 +176,7 @@ async fn a_tenant_that_is_deactivated_during_a_restore_is_named_and_not_taken_fo
     store.set_activity(NAME, "blue", Activity::Cold);
 
     let session = world.session(Unfinished::Resume);
-    let outcome = commands::restore(&session, &world.restore(&here))
-        .await
-        .unwrap();
+    let outcome = api::restore(&session, &world.restore(&here)).await.unwrap();
     assert_eq!((outcome.exit_code, store.count(NAME)), (3, OBJECTS));
     assert_eq!(
         outcome.notes,

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use elysiactl::commands::{self, Outcome, Session, Unfinished};
 use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::RequestInfo;
+use support::api;
 use support::rest;
 
 use crate::identity::restores::archived;
@@ -21,10 +22,7 @@ async fn two_simultaneous_backups_run_once() {
         world.session(Unfinished::Resume),
     );
     let request = world.backup(&rest(&world.here));
-    let (one, two) = tokio::join!(
-        commands::backup(&one, &request),
-        commands::backup(&two, &request)
-    );
+    let (one, two) = tokio::join!(api::backup(&one, &request), api::backup(&two, &request));
     let (won, lost) = match one {
         Ok(won) => (won, two),
         Err(error) => (two.unwrap(), Err(error)),
@@ -49,13 +47,9 @@ async fn two_simultaneous_backups_run_once() {
 async fn run(world: &World, session: &Session, verb: Verb) -> Result<Outcome> {
     let server = rest(&world.here);
     match verb {
-        Verb::Backup => commands::backup(session, &world.backup(&server)).await,
-        Verb::Restore => commands::restore(session, &world.restore(&server)).await,
-        _ => {
-            let request = world.clear(&server, verb);
-            let plan = commands::plan_clear(session, &request).await?;
-            commands::clear(session, &request, plan).await
-        }
+        Verb::Backup => api::backup(session, &world.backup(&server)).await,
+        Verb::Restore => api::restore(session, &world.restore(&server)).await,
+        _ => api::clear(session, &world.clear(&server, verb), true).await,
     }
 }
 

@@ -278,14 +278,7 @@ pub fn copy_all(from: &Path, to: &Path) {
     }
 }
 
-/// The pictures to resume from, with their numbers: all with `ELYSIACTL_TEST_WHOLE`, otherwise about a quarter. The name
-/// of the test is the seed, so the variants of one job try different ones.
+/// The pictures to resume from, with their numbers.
 pub fn sample(pictures: &[Picture]) -> Vec<(usize, &Picture)> {
-    let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
-    let seed = crc32fast::hash(std::thread::current().name().unwrap_or_default().as_bytes());
-    let mut random = fastrand::Rng::with_seed(seed.into());
-    let numbered = pictures.iter().enumerate();
-    numbered
-        .filter(|_| is_whole || random.u8(..4) == 0)
-        .collect()
+    support::sample::one_in(10, pictures.iter().enumerate()).collect()
 }

@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use elysiactl::archive::Format;
-use elysiactl::commands::restore_group;
 use elysiactl::format::Codec;
 use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Dumped, Sandbox, sample_id};
@@ -18,6 +17,7 @@ use serde_json::{Value, json};
 use crate::crash::camera::sample;
 use crate::crash::pictures::check_batches;
 use crate::crash::scene::{Deed, Ear, Scene, empty_server};
+use support::api::{backup, restore_group};
 use support::memory_folder;
 
 const ARTICLES: usize = 12;
@@ -68,7 +68,7 @@ async fn server() -> Sandbox {
     store.fill("Article", ARTICLES, 8, 1);
     store.fill("Author", AUTHORS, 8, 1);
     store.fill("Topic", TOPICS, 8, 1);
-    // The other test in this program may have installed the provider already.
+    // Another test in this program may have installed the provider already.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let api = Api(reqwest::Client::new(), sandbox.url());
     for (collection, name, targets) in [
@@ -132,9 +132,7 @@ async fn archives(sandbox: &Sandbox, folder: &std::path::Path) -> Vec<PathBuf> {
         let session = support::session(&folder.join("state"));
         let mut request = support::backup_request(&sandbox.connection(), name, folder);
         (request.format, request.codec) = (Format::Json, Codec::Zstd);
-        let outcome = elysiactl::commands::backup(&session, &request)
-            .await
-            .unwrap();
+        let outcome = backup(&session, &request).await.unwrap();
         assert_eq!(outcome.exit_code, 0, "{outcome:?}");
         archives.push(outcome.archive.unwrap());
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{backup_into, restore};
+use elysiactl::commands::backup_into;
 use elysiactl::error::Result;
 use elysiactl::event::{Event, Reporter, Silent};
 use elysiactl::format::Codec;
@@ -15,6 +15,7 @@ use elysiactl::job::{LaneId, Step};
 use elysiactl::journal::{Entry, Store, StoreKind};
 use elysiactl::storage::{Call, Hooked, Local};
 use elysiactl::weaviate::Transport;
+use support::api::{backup, restore};
 use support::sandbox_with;
 
 use crate::crash::pictures::archive_of;
@@ -280,7 +281,7 @@ async fn a_full_state_directory_stops_the_run_before_the_next_commit_and_a_resum
                 }
             });
             let request = scene.backup_request(&sandbox.connection());
-            let outcome = elysiactl::commands::backup(&session, &request).await;
+            let outcome = backup(&session, &request).await;
             let error = outcome.unwrap_err();
             assert_eq!(error.kind(), elysiactl::error::Kind::Exhausted, "{error}");
             assert!(error.message().contains("63 MB are free"), "{error}");

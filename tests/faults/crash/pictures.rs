@@ -9,11 +9,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{Outcome, restore, verify};
+use elysiactl::commands::{Outcome, verify};
 use elysiactl::format::{Codec, Digest};
 use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Dumped, ObjectFault, Sandbox, sample_id};
 use elysiactl::weaviate::Transport;
+use support::api::restore;
 use support::{sandbox_with, session};
 
 use crate::crash::camera::{Picture, sample};

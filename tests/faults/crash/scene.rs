@@ -18,6 +18,7 @@ use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Sandbox, Settings, Snapshot, Store};
 use elysiactl::storage::Local;
 use elysiactl::weaviate::{Connection, Transport};
+use support::api;
 use support::program::is_lasting;
 
 use crate::crash::camera::{Camera, Picture, Told, WatchedStorage, WatchedStore};
@@ -131,14 +132,14 @@ impl Scene {
     pub async fn run(&self, server: &Connection, reporter: Arc<dyn Reporter>) -> Result<Outcome> {
         let session = self.session(reporter);
         match &self.deed {
-            Deed::Backup(..) => commands::backup(&session, &self.backup_request(server)).await,
-            Deed::Restore(_) => commands::restore(&session, &self.restore_request(server)).await,
+            Deed::Backup(..) => api::backup(&session, &self.backup_request(server)).await,
+            Deed::Restore(_) => api::restore(&session, &self.restore_request(server)).await,
             Deed::Group(archives) => {
-                commands::restore_group(&session, &self.group_requests(server, archives)).await
+                api::restore_group(&session, &self.group_requests(server, archives)).await
             }
             Deed::Clear(method) => self.clear(&session, server, *method).await,
             Deed::Copy | Deed::Migration | Deed::GroupMigration(_) => {
-                commands::copy_group(&session, &self.copy_requests(server)).await
+                api::copy_group(&session, &self.copy_requests(server)).await
             }
         }
     }
@@ -188,8 +189,7 @@ impl Scene {
             },
             ..support::clear_request(&self.reach(server), COLLECTION)
         };
-        let plan = commands::plan_clear(session, &request).await?;
-        commands::clear(session, &request, plan).await
+        api::clear(session, &request, true).await
     }
 
     /// Runs the job and returns a picture of every moment.
@@ -217,13 +217,14 @@ impl Scene {
             Deed::Backup(..) => {
                 let local = Arc::new(Local::at(self.backups()));
                 let storage = Arc::new(WatchedStorage(camera.clone(), local));
+                // Only this call takes a storage. Every picture is resumed through `api`.
                 commands::backup_into(&session, &self.backup_request(&server), storage).await
             }
-            Deed::Restore(_) => commands::restore(&session, &self.restore_request(&server)).await,
+            Deed::Restore(_) => api::restore(&session, &self.restore_request(&server)).await,
             Deed::Group(archives) => {
-                commands::restore_group(&session, &self.group_requests(&server, archives)).await
+                api::restore_group(&session, &self.group_requests(&server, archives)).await
             }
-            Deed::Copy => commands::copy_group(&session, &self.copy_requests(&server)).await,
+            Deed::Copy => api::copy_group(&session, &self.copy_requests(&server)).await,
             Deed::Migration | Deed::GroupMigration(_) => {
                 // Blocked shards, settings and the alias are changed with this method.
                 let watching = camera.clone();
@@ -233,7 +234,7 @@ impl Scene {
                         watching.shoot(format!("{when} PUT {}", request.path));
                     }
                 });
-                commands::copy_group(&session, &self.copy_requests(&server)).await
+                api::copy_group(&session, &self.copy_requests(&server)).await
             }
             Deed::Clear(method) => {
                 // All effects of this job are on the server, so a picture is taken before and after each request.

@@ -6,13 +6,14 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 
 use elysiactl::archive::{Archive, Format};
-use elysiactl::commands::{Outcome, Unfinished, backup, restore, verify};
+use elysiactl::commands::{Outcome, Unfinished, verify};
 use elysiactl::error::{Error, Kind, Result};
 use elysiactl::event::{Event, Reporter, Silent};
 use elysiactl::format::Codec;
 use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Sandbox, sample_id};
 use elysiactl::weaviate::Transport;
+use support::api::{backup, restore};
 use support::sandbox_with;
 
 use crate::crash::camera::Picture;

@@ -105,6 +105,7 @@ fn survive(case: &Case, snapshot: &Snapshot, kills: u64, seed: u64) {
     let requests = requests_of(case, snapshot);
     assert!(requests > 5, "{requests}");
     let mut random = fastrand::Rng::with_seed(seed);
+    let kills = support::sample::size(3, kills);
     for kill in 0..kills {
         let number = random.u64(1..=requests * 9 / 10);
         let moment = if kill % 2 == 0 {
@@ -121,11 +122,11 @@ fn survive(case: &Case, snapshot: &Snapshot, kills: u64, seed: u64) {
 fn survive_all(case: &Case, snapshot: &Snapshot) {
     let requests = requests_of(case, snapshot);
     for number in 1..=requests {
-        for moment in [Moment::Before, Moment::After] {
+        for moment in support::sample::of_row(number as usize, 2, [Moment::Before, Moment::After]) {
             kill_and_resume(case, snapshot, number, moment, number % 2 == 0);
         }
     }
-    println!("{0} of {0} kills: `{1}`", 2 * requests, case.words);
+    println!("kills at {requests} requests: `{}`", case.words);
 }
 
 fn collection() -> Snapshot {

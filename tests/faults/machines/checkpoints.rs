@@ -13,7 +13,7 @@ use super::*;
 /// Kills the command at one request after the other, until it finishes first, and finishes it by its id.
 fn sweep(site: &Site, words: &str, offset: usize, prepare: impl Fn(), check: impl Fn()) {
     let words = format!("{words} {CHECKPOINT} --resume");
-    for (done, request) in points(53, offset * 4).enumerate() {
+    for (done, request) in points(89, offset * 4).enumerate() {
         prepare();
         let first = site.run_until(&words, request, Signal::KILL);
         if first.code.is_some() {

@@ -86,7 +86,7 @@ fn a_restore_with_references_activates_few_tenants_wherever_it_is_killed() {
     let archives = NAMES.map(|name| archive(&source, name)).join(" ");
     let words = format!("col restore {archives} --verify --resume");
     for kind in [BATCH, ("PUT", "/v1/schema")] {
-        for number in points(7, 1) {
+        for number in points(21, 8) {
             let target = World::new(Settings::default());
             let most = watch(&target);
             let first = target.run_killed(&words, number as u64, kind, Moment::After);

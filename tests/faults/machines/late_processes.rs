@@ -15,11 +15,7 @@ fn sweep(name: &str, step: usize, case: impl Fn(usize) -> bool + Sync) {
     let (points, is_over) = (Mutex::new(points(step, step / 2)), AtomicBool::new(false));
     let done = AtomicUsize::new(0);
     std::thread::scope(|scope| {
-        for _ in 0..if std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some() {
-            12
-        } else {
-            4
-        } {
+        for _ in 0..support::sample::size(4, 12) {
             scope.spawn(|| {
                 while !is_over.load(Ordering::Relaxed) {
                     let request = points.lock().unwrap().next().unwrap();

@@ -17,10 +17,7 @@ const ARTICLE: &str = "Article";
 
 /// The numbers of the requests at which a sweep interrupts a job: all, or a sample that `offset` moves.
 fn points(step: usize, offset: usize) -> impl Iterator<Item = usize> {
-    match std::env::var_os("ELYSIACTL_TEST_WHOLE") {
-        Some(_) => (1..).step_by(1),
-        None => (offset..).step_by(step),
-    }
+    (support::sample::size(offset, 1)..).step_by(support::sample::size(step, 1))
 }
 
 /// `Article` with three tenants, of which `b` is inactive, and a reference in every fourth object.

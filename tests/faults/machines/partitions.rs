@@ -23,7 +23,7 @@ pub fn archive_of(source: &World) -> String {
 /// Kills the first of two tasks, which plans, and the second, which finishes, at one request after the other.
 fn sweep(site: &Site, words: &str, offset: usize, prepare: impl Fn(), check: impl Fn()) {
     for killed in 0..2 {
-        for (done, request) in points(71, offset * 2).enumerate() {
+        for (done, request) in points(131, offset * 2).enumerate() {
             prepare();
             let mut was_killed = false;
             for index in 0..2 {

@@ -93,7 +93,7 @@ const CASES: [Case; 19] = [
 
 /// Runs a verb with each fault that exists for this protocol.
 async fn under_each(wire: Wire, is_backup: bool) {
-    for (name, fault, over_rest, over_grpc) in &CASES {
+    for (row, (name, fault, over_rest, over_grpc)) in CASES.iter().enumerate() {
         let struck = match wire {
             Wire::Rest => over_rest,
             Wire::Grpc => over_grpc,
@@ -101,13 +101,17 @@ async fn under_each(wire: Wire, is_backup: bool) {
         let (Some((when, why)), true) = (struck, is_backup || *name != SHORT_PAGES) else {
             continue;
         };
-        for workers in [1, 4] {
+        for workers in support::sample::of_row(row, 2, [1, 4]) {
             let what = format!("{name} over {wire:?} with {workers} workers");
             let mut fixture = Fixture::with_objects(400)
                 .workers(workers)
                 .transport(wire.transport())
                 .start()
                 .await;
+            // On a busy machine, a short limit also ends other requests.
+            if *why == Some(TIMED_OUT) {
+                fixture.timeout = SHORT;
+            }
             let strike = (when.clone(), fault());
             match is_backup {
                 true => back_up_under(&mut fixture, wire, strike, &what).await,
@@ -139,7 +143,6 @@ async fn back_up_under(
     (when, fault): (When, Fault),
     what: &str,
 ) {
-    fixture.timeout = SHORT;
     let rule = fixture.fault(wire.kinds()[0], when, fault);
     let saved = fixture.back_up().await;
     let saved = saved.unwrap_or_else(|error| panic!("{what}: {}", shown(&error)));
@@ -160,7 +163,6 @@ async fn restore_under(
     fixture.batch_size = 20;
     let archive = fixture.archive().await;
     fixture.batch_size = 50;
-    fixture.timeout = SHORT;
     let before = fixture.sandbox.count(BATCHES.0, BATCHES.1);
     let rule = fixture.fault(wire.kinds()[1], when, fault);
     let back = fixture.restore(&archive, "Copy").await;

@@ -1,4 +1,5 @@
-//! One fault at each request of a job in turn, so that every kind of request is covered.
+//! One fault at each request of a job in turn, so that every kind of request is covered. The sample gives each request
+//! one of the faults.
 
 use std::path::Path;
 
@@ -41,8 +42,9 @@ async fn backup_survives(mut fixture: Fixture) {
     let clean = objects_in(&fixture.archive().await);
     let mut failed = Vec::new();
     for (number, fault) in FAULTS.into_iter().enumerate() {
-        let mut request = 1;
-        loop {
+        let mut last = 0;
+        for request in support::sample::of_row(number, FAULTS.len(), 1..) {
+            last = request;
             fixture.sandbox.faults().clear();
             let what = format!("{:?} at request {request}", fault());
             let rule = at(&fixture.sandbox, request, fault());
@@ -53,7 +55,6 @@ async fn backup_survives(mut fixture: Fixture) {
             if fixture.struck(rule) == 0 {
                 break;
             }
-            request += 1;
             let saved = match saved {
                 Ok(saved) => saved,
                 Err(error) => {
@@ -70,7 +71,7 @@ async fn backup_survives(mut fixture: Fixture) {
             assert_eq!(archive.aliases(), ["News"], "{what}");
             assert_eq!(archive.tenants().len(), 3, "{what}");
         }
-        assert!(request > 20, "only {request} requests were struck");
+        assert!(last > 20, "only {last} requests were struck");
     }
     assert!(failed.is_empty(), "{}", failed.join("\n"));
     fixture.sandbox.stop().await;
@@ -104,8 +105,9 @@ async fn restore_survives(mut fixture: Fixture) {
     let nothing = Store::new().snapshot();
     let mut failed = Vec::new();
     for (number, fault) in FAULTS.into_iter().enumerate() {
-        let mut request = 1;
-        loop {
+        let mut last = 0;
+        for request in support::sample::of_row(number, FAULTS.len(), 1..) {
+            last = request;
             // The archive is restored with its own name and alias to a server that has lost all data.
             store.restore(&nothing);
             fixture.sandbox.faults().clear();
@@ -118,7 +120,6 @@ async fn restore_survives(mut fixture: Fixture) {
             if fixture.struck(rule) == 0 {
                 break;
             }
-            request += 1;
             let back = match back {
                 Ok(back) => back,
                 Err(error) => {
@@ -135,7 +136,7 @@ async fn restore_survives(mut fixture: Fixture) {
             assert_eq!(*flag, true, "{what}");
             assert_eq!(store.aliases()["News"], "Article", "{what}");
         }
-        assert!(request > 10, "only {request} requests were struck");
+        assert!(last > 10, "only {last} requests were struck");
     }
     assert!(failed.is_empty(), "{}", failed.join("\n"));
     fixture.sandbox.stop().await;

@@ -127,12 +127,7 @@ impl Trial {
 /// Tries `ELYSIACTL_TEST_CUTS` power cuts, and `ELYSIACTL_TEST_FAULTS` faults of each kind or all there are.
 pub fn campaign(scenario: Scenario) {
     let seed = number("ELYSIACTL_TEST_SEED", 1) as u64;
-    let mut found = failures(scenario, seed).join("\n\n");
-    // A seed does not repeat the order of threads. The default sample fails only for what a developer can repeat.
-    if !found.is_empty() && std::env::var_os("ELYSIACTL_TEST_SEED").is_none() {
-        println!("{found}");
-        found = failures(scenario, seed).join("\n\n");
-    }
+    let found = failures(scenario, seed).join("\n\n");
     assert!(found.is_empty(), "with seed {seed}:\n\n{found}");
 }
 

@@ -3,11 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use elysiactl::sandbox::Snapshot;
 use support::program::{Ended, World, start};
 
 use crate::power::disk::{self, Call, Disk, Files, Loss};
+
+/// For one run, which takes about a second on an idle machine.
+const TIME_LIMIT: Duration = Duration::from_mins(3);
 
 /// What happens to a call; they are counted from 1.
 #[derive(Clone, Copy, Debug)]
@@ -152,7 +156,9 @@ impl Machine {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let ended = start(command).wait();
+        let running = start(command);
+        assert!(running.ends_within(TIME_LIMIT), "`{words}` does not end");
+        let ended = running.wait();
         self.world.wait_until_idle();
         ended
     }

@@ -18,9 +18,10 @@ use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Rule, Sandbox, Settings, When};
 use elysiactl::weaviate::{Client, Connection, Role, Transport};
 use proptest::prelude::*;
-use proptest::test_runner::{Config, FileFailurePersistence};
+use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
 use serde_json::{Value, json};
 use shapes::{Shape, shape};
+use support::sample;
 use support::{backup_request, restore_request, session_reporting_to};
 use world::{World, body, definition, world};
 
@@ -155,10 +156,18 @@ async fn build(sandbox: &Sandbox, world: &World) {
     );
 }
 
+/// Only the whole sweep tries new cases each time.
+fn seed() -> RngSeed {
+    sample::size(
+        RngSeed::Fixed(sample::draw((), usize::MAX) as u64),
+        RngSeed::Random,
+    )
+}
+
 async fn comes_back_equal(world: World, way: Way) {
     let sandbox = Sandbox::start(Settings::default()).await.unwrap();
     build(&sandbox, &world).await;
-    let folder = tempfile::tempdir().unwrap();
+    let folder = support::memory_folder();
     for (fault, seed, chance) in &way.faults {
         sandbox
             .faults()
@@ -210,7 +219,8 @@ async fn comes_back_equal(world: World, way: Way) {
 
 proptest! {
     #![proptest_config(Config {
-        cases: 70,
+        cases: sample::size(12, 70),
+        rng_seed: seed(),
         max_shrink_iters: 60,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct("proptest-regressions/properties.txt"))),
         ..Config::default()
@@ -326,7 +336,8 @@ async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
 
 proptest! {
     #![proptest_config(Config {
-        cases: 500,
+        cases: sample::size(50, 500),
+        rng_seed: seed(),
         max_shrink_iters: 200,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct("proptest-regressions/shapes.txt"))),
         ..Config::default()

@@ -250,9 +250,9 @@ async fn comes_back_over(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_kind_of_collection_is_restored_equal_in_every_layout() {
-    for (what, kind) in kinds() {
+    for (row, (what, kind)) in kinds().into_iter().enumerate() {
         let sandbox = sandbox_of(&kind).await;
-        for layout in LAYOUTS {
+        for layout in support::sample::of_row(row, 3, LAYOUTS) {
             comes_back(what, &sandbox, layout).await;
         }
         comes_back_over(Transport::Rest, what, &sandbox, LAYOUTS[2]).await;

@@ -225,8 +225,9 @@ async fn values_that_only_the_collection_declares_are_written_with_force_schema(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn adding_properties_can_be_interrupted_between_any_two_requests() {
     let mut ended_early = 0;
-    for fault in [unavailable(), Fault::ResetBefore, Fault::ResetAfter] {
-        for from in 4..=60 {
+    let faults = [unavailable(), Fault::ResetBefore, Fault::ResetAfter];
+    for (row, fault) in faults.into_iter().enumerate() {
+        for from in support::sample::of_row(row, 3, 4..=60) {
             let mut scene = Scene::of(json!([title()]), archived(), values()).await;
             let strike = Rule {
                 method: None,
@@ -257,7 +258,7 @@ async fn adding_properties_can_be_interrupted_between_any_two_requests() {
         }
     }
     // The failures covered all requests, from the first one for the version to the last one for the collection.
-    assert!(ended_early > 40, "{ended_early}");
+    assert!(ended_early > support::sample::size(13, 40), "{ended_early}");
 }
 
 /// Another program adds the property during the run: with the same type the job continues, with another one it stops.

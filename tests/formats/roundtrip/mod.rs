@@ -29,14 +29,17 @@ async fn every_kind_of_collection_is_restored_equal_in_every_layout() {
         ..Settings::default()
     };
     let sandbox = Sandbox::start(settings).await.unwrap();
-    let bad = support::matrix::table(&sandbox.connection(), "Kind", session).await;
+    // Each kind meets every format, with one of the compressions.
+    let bad =
+        support::matrix::table(&sandbox.connection(), Codec::ALL.len(), "Kind", session).await;
     assert!(bad.is_empty(), "{}", bad.join("\n"));
     sandbox.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_collection_is_restored_equal_in_every_format_and_compression() {
-    let sandbox = sandbox_with("Article", 1_234).await;
+    let objects = support::sample::size(234_u64, 1_234);
+    let sandbox = sandbox_with("Article", objects as usize).await;
     let connection = sandbox.connection();
     for (format, codec) in [
         (Format::Json, Codec::None),
@@ -57,12 +60,12 @@ async fn a_collection_is_restored_equal_in_every_format_and_compression() {
         let saved = backup(&session, &request).await.unwrap();
         assert_eq!(
             (saved.exit_code, saved.tally.accepted),
-            (0, 1_234),
+            (0, objects),
             "{saved:?}"
         );
         let copy = format!("Copy{}{}", format.name(), codec.name());
         let archive = saved.archive.unwrap();
-        assert_eq!(verify(&archive).unwrap().object_count, 1_234);
+        assert_eq!(verify(&archive).unwrap().object_count, objects);
         let back = restore(
             &session,
             &restore_request(&connection, &archive, Some(&copy)),
@@ -71,7 +74,7 @@ async fn a_collection_is_restored_equal_in_every_format_and_compression() {
         .unwrap();
         assert_eq!(
             (back.exit_code, back.tally.accepted),
-            (0, 1_234),
+            (0, objects),
             "{back:?}"
         );
         assert!(

@@ -34,7 +34,7 @@ fn conforms(desk: &Desk, destination: &str, format: &str, codec: &str) {
 /// A row of the table: one layout at one kind of destination, by every compression.
 fn row(format: &str, destination: &str) {
     let desk = Desk::with(OBJECTS);
-    for codec in ["none", "gzip", "zstd", "lz4"] {
+    for codec in support::sample::one_in(4, ["none", "gzip", "zstd", "lz4"]) {
         conforms(&desk, destination, format, codec);
     }
     let left = desk.store.keys();
@@ -83,7 +83,8 @@ fn every_kind_of_collection_comes_back_from_an_object_store() {
 #[test]
 #[ignore = "takes a minute; .ci/run runs it"]
 fn every_kind_comes_back_with_the_other_compressions() {
-    all_kinds_come_back(&["none", "gzip", "lz4"]);
+    let codecs = support::sample::one_in(3, ["none", "gzip", "lz4"]);
+    all_kinds_come_back(&Vec::from_iter(codecs));
 }
 
 fn all_kinds_come_back(codecs: &[&str]) {

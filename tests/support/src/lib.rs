@@ -3,11 +3,14 @@
 //! - [`Fixture`]: a sandbox with one collection, folders for jobs and archives, and the session and requests for its
 //!   jobs. Start here.
 //! - [`program`]: runs the real program against a sandbox, and signals or kills it at a chosen request.
+//! - [`api`]: runs a request in this process, by the path that the program takes.
+//! - [`sample`]: chooses the cases of a long sweep.
 //! - [`object_store`]: an S3 API with faults.
 //! - [`matrix`]: one table for the sandbox and for real servers: every kind of collection in every layout.
 //!
 //! The other functions are the parts of a fixture, for tests that need two servers or an unusual job.
 
+pub mod api;
 mod checks;
 mod fixture;
 pub mod matrix;
@@ -16,6 +19,7 @@ pub mod program;
 pub mod python;
 mod recorder;
 mod requests;
+pub mod sample;
 mod server;
 mod session;
 

@@ -195,12 +195,14 @@ impl ObjectStore {
     }
 
     /// The environment variables with which a program finds it.
-    pub fn environment(&self) -> [(&'static str, String); 4] {
+    pub fn environment(&self) -> [(&'static str, String); 5] {
         [
             ("AWS_ENDPOINT_URL", self.url.clone()),
             ("AWS_ACCESS_KEY_ID", "key".to_owned()),
             ("AWS_SECRET_ACCESS_KEY", "secret".to_owned()),
             ("AWS_REGION", "us-east-1".to_owned()),
+            // The store has no TLS, and loading them would take a fifth of all time.
+            ("AWS_DISABLE_SYSTEM_CERTIFICATES", "true".to_owned()),
         ]
     }
 

@@ -21,6 +21,10 @@ fn peak_memory() -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_endless_reply_is_stopped_and_memory_stays_limited() {
+    // Other tests would count towards the peak.
+    if support::program::has_passed_alone("an_endless_reply_is_stopped_and_memory") {
+        return;
+    }
     let mut fixture = Fixture::with_objects(1).start().await;
     fixture.patience = Duration::from_millis(60);
     fixture.batch_size = 1;

@@ -70,11 +70,14 @@ struct Route {
     /// True if both are the same server: the collection is deleted in between.
     is_round_trip: bool,
     ways: Vec<Way>,
+    /// Each row takes one in this number of ways.
+    step: usize,
 }
 
-/// Prints the whole table for one server; returns the cells that are not equal.
+/// Prints one in `step` cells of the table for one server; returns those that are not equal.
 pub async fn table(
     connection: &Connection,
+    step: usize,
     class: &str,
     new_session: impl Fn(&Path) -> Session,
 ) -> Vec<String> {
@@ -83,6 +86,7 @@ pub async fn table(
         to: Server::at(connection).await,
         is_round_trip: true,
         ways: archives(),
+        step,
     };
     route.table(class, new_session).await
 }
@@ -114,6 +118,7 @@ pub async fn table_across(
         to: Server::at(to).await,
         is_round_trip: false,
         ways: ways.to_vec(),
+        step: 1,
     };
     route.table(class, new_session).await
 }
@@ -131,8 +136,8 @@ impl Route {
             println!("{:34}{columns}", "");
         }
         let mut bad = Vec::new();
-        for kind in kinds::all() {
-            self.row(&kind, class, &new_session, &mut bad).await;
+        for (number, kind) in kinds::all().into_iter().enumerate() {
+            self.row(number, &kind, class, &new_session, &mut bad).await;
             self.from.delete_group(&kind, class).await;
             self.to.delete_group(&kind, class).await;
         }
@@ -141,6 +146,7 @@ impl Route {
 
     async fn row(
         &self,
+        number: usize,
         kind: &Kind,
         class: &str,
         new_session: &impl Fn(&Path) -> Session,
@@ -157,7 +163,12 @@ impl Route {
         let before = self.from.look_at_group(kind, class).await;
         assert_eq!(before[0].objects.len(), kind.objects.len(), "{}", kind.name);
         let mut reasons = Vec::new();
-        for way in &self.ways {
+        let chosen = Vec::from_iter(crate::sample::of_row(number, self.step, 0..self.ways.len()));
+        for (column, way) in self.ways.iter().enumerate() {
+            if !chosen.contains(&column) {
+                row += &format!("{:9}", "-");
+                continue;
+            }
             let cell = self.cell(kind, class, *way, new_session, &before).await;
             row += &format!("{:9}", cell.word());
             match cell {

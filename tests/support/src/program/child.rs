@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -75,6 +75,13 @@ impl Running {
     /// Whether it has closed standard error, which it does only at its end.
     pub fn has_ended(&self) -> bool {
         self.stderr.0.lock().unwrap().is_closed
+    }
+
+    /// False if it is still running after this time.
+    pub fn ends_within(&self, limit: Duration) -> bool {
+        let (said, changed) = &*self.stderr;
+        let waited = changed.wait_timeout_while(said.lock().unwrap(), limit, |it| !it.is_closed);
+        waited.unwrap().0.is_closed
     }
 
     /// Sends it a signal.
@@ -158,6 +165,20 @@ pub fn start(mut command: Command) -> Running {
         stdout,
         stderr,
     }
+}
+
+/// Runs the test with this name in a process of its own, and requires that it passes. False in that process.
+pub fn has_passed_alone(test: &str) -> bool {
+    const ALONE: &str = "ELYSIACTL_TEST_ALONE";
+    if std::env::var_os(ALONE).is_some() {
+        return false;
+    }
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.arg(test).env(ALONE, "1");
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let ended = start(command).wait().with(0);
+    assert!(ended.stdout.contains(" 1 passed"), "{ended:#?}");
+    true
 }
 
 fn read(stream: Option<impl Read + Send + 'static>) -> Stream {

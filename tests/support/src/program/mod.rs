@@ -2,7 +2,7 @@
 //! request.
 //!
 //! A child inherits no variable of the machine: it has its own home, state folder and server address. It is killed when
-//! its handle is dropped; a test fails if it waits for longer than three minutes.
+//! its handle is dropped; a test fails if it waits for longer than ten minutes.
 
 mod child;
 mod pty;
@@ -20,7 +20,7 @@ use elysiactl::sandbox::{Fault, RequestInfo, Rule, Sandbox, Settings, Snapshot, 
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-pub use child::{Ended, Running, start};
+pub use child::{Ended, Running, has_passed_alone, start};
 pub use pty::Pty;
 
 use child::{STUCK, executable};

@@ -1,0 +1,30 @@
+//! What the integration tests need beyond the documented library. Other programs must not rely on it.
+
+use std::sync::Arc;
+
+use super::{Answers, Caller, Connection, Question, Runner};
+use crate::commands::{Server, Servers, Session, cancel};
+use crate::error::Result;
+use crate::job::JobId;
+
+#[doc(hidden)]
+impl Runner {
+    /// A runner with the journal and the delays of this session.
+    pub fn for_test(session: Session, server: &Connection) -> Self {
+        let server = Server::at(server);
+        Runner(Caller {
+            session,
+            servers: Servers {
+                source: Some(server.clone()),
+                main: server,
+            },
+            confirm: Arc::new(Answers(|_: &Question| false)),
+            slots: None,
+        })
+    }
+
+    /// Does what `jobs cancel` does with one job.
+    pub async fn test_cancel(&self, id: &JobId) -> Result<()> {
+        cancel(&self.0.session, &self.0.servers, id, false).await
+    }
+}
