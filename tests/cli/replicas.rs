@@ -285,7 +285,14 @@ fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
 /// An older server would repair a replica with the listed parts of an object only.
 #[test]
 fn an_older_server_compares_its_replicas_object_by_object() {
-    for (version, by_id) in [("1.39.0", 60), ("1.40.0", 0)] {
+    for (version, by_id) in [
+        ("1.37.13", 60),
+        ("1.37.14", 0),
+        ("1.38.6", 60),
+        ("1.38.11", 0),
+        ("1.39.0-rc.0", 60),
+        ("1.39.0", 0),
+    ] {
         let world = Cluster::new(Setup { version, ..USUAL }).world;
         world.run("col backup Article").with(0);
         let requests = world.sandbox.requests();
@@ -294,6 +301,14 @@ fn an_older_server_compares_its_replicas_object_by_object() {
             .filter(|it| it.starts_with("/v1/objects/Article/"))
             .collect();
         assert_eq!(asked.len(), by_id, "{version}");
+    }
+}
+
+#[test]
+fn writes_are_blocked_on_the_patch_releases_that_report_refused_batches() {
+    for (version, code) in [("1.38.9", 14), ("1.38.10", 0), ("1.39.0", 14)] {
+        let world = Cluster::new(Setup { version, ..USUAL }).world;
+        world.run("col backup Article --block-writes").with(code);
     }
 }
 

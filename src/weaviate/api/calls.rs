@@ -95,7 +95,7 @@ impl Client {
             return Err(self.no_weaviate(&reply));
         }
         let meta: Meta = self.parse("return its version", &reply)?;
-        *self.version.lock() = meta.version_numbers();
+        *self.version.lock() = meta.version.as_str().into();
         Ok(meta)
     }
 

@@ -8,6 +8,48 @@ pub(crate) type Version = (u32, u32);
 /// The newest tested version.
 pub(crate) const NEWEST_TESTED: Version = (1, 40);
 
+/// A version with its patch number. The default stands for an unknown one, which can do nothing.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Release {
+    version: Option<Version>,
+    patch: u32,
+    /// False for a candidate or a development build, which may lack what its number promises.
+    is_final: bool,
+}
+
+impl Release {
+    pub fn version(self) -> Option<Version> {
+        self.version
+    }
+}
+
+impl From<&str> for Release {
+    fn from(text: &str) -> Self {
+        let mut numbers = text.split(['.', '-', '+']);
+        let mut next = || numbers.next()?.parse::<u32>().ok();
+        Release {
+            version: next().zip(next()),
+            patch: next().unwrap_or(0),
+            is_final: !text.contains('-'),
+        }
+    }
+}
+
+impl From<Option<Version>> for Release {
+    fn from(version: Option<Version>) -> Self {
+        Release {
+            version,
+            ..Release::default()
+        }
+    }
+}
+
+impl From<Version> for Release {
+    fn from(version: Version) -> Self {
+        Some(version).into()
+    }
+}
+
 /// Something that only servers from some version on can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Capability {
@@ -48,7 +90,7 @@ pub(crate) enum Capability {
 }
 
 impl Capability {
-    /// The first version that has it.
+    /// The first version of which every release has it.
     pub const fn since(self) -> Version {
         let minor = match self {
             Self::Cursor => 18,
@@ -57,24 +99,36 @@ impl Capability {
             Self::BlockMaxWand | Self::MixedVectors => 30,
             Self::Muvera => 31,
             Self::Aliases | Self::CurrentPermissions | Self::RotationalQuantization => 32,
-            // The second one was added within version 1.32.
             Self::OneBitRotationalQuantization | Self::SkipDefaultQuantization => 33,
             Self::FlatRotationalQuantization => 34,
-            Self::FlatSkipDefaultQuantization | Self::TimeToLive => 35,
-            Self::TokenizerDictionary | Self::UniqueReferences => 36,
+            Self::FlatSkipDefaultQuantization | Self::TimeToLive | Self::TokenizerDictionary => 35,
+            Self::UniqueReferences | Self::ShortWriteRetries => 36,
             Self::StopwordPresets | Self::TextAnalyzer | Self::MajorityCount => 37,
             Self::FourBitRotationalQuantization => 39,
-            Self::WholeRepairs
-            | Self::ReplicaStatus
-            | Self::RefusedBatches
-            | Self::ShortWriteRetries => 40,
+            Self::WholeRepairs | Self::ReplicaStatus | Self::RefusedBatches => 40,
         };
         (1, minor)
     }
 
-    /// True if servers of this version have it; false for an unknown version.
-    pub fn is_in(self, version: impl Into<Option<Version>>) -> bool {
-        version.into() >= Some(self.since())
+    /// The earlier versions that have it from some patch release on.
+    const fn patches(self) -> &'static [(Version, u32)] {
+        match self {
+            Self::SkipDefaultQuantization => &[((1, 32), 5)],
+            Self::TokenizerDictionary => &[((1, 34), 1)],
+            Self::WholeRepairs => &[((1, 37), 14), ((1, 38), 7), ((1, 39), 0)],
+            // 1.39.0 was released before this patch.
+            Self::RefusedBatches => &[((1, 38), 10)],
+            _ => &[],
+        }
+    }
+
+    /// True if this release has it. Without a patch number, true if every release of the version has it.
+    pub fn is_in(self, release: impl Into<Release>) -> bool {
+        let release: Release = release.into();
+        let is_patched = |&(version, first): &(Version, u32)| {
+            release.version == Some(version) && (release.patch, release.is_final) >= (first, true)
+        };
+        release.version >= Some(self.since()) || self.patches().iter().any(is_patched)
     }
 
     /// The first version that has it, such as `1.32`.

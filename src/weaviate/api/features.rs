@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::error::Result;
 use crate::model::Definition;
-use crate::weaviate::api::capabilities::Capability;
+use crate::weaviate::api::capabilities::{Capability, Release};
 
 /// What is lost if the server does not know a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,32 +187,38 @@ pub struct Fitted {
 
 /// The major and minor version in a text such as `1.40.0-dev`; `None` if it has another form.
 pub fn version_numbers(text: &str) -> Option<(u32, u32)> {
-    let mut numbers = text.split(['.', '-']);
-    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+    Release::from(text).version()
 }
 
 /// Adapts a definition to a server with this version.
 pub fn fit_to(definition: &Definition, version: (u32, u32)) -> Result<Fitted> {
-    let mut value = definition.value()?;
-    let mut lacks = Vec::new();
-    let mut has_changed = false;
-    for feature in FEATURES
-        .iter()
-        .filter(|feature| !feature.needs.is_in(version))
-    {
-        for (owner, settings) in places(&mut value, feature.place) {
-            has_changed |= feature.fit(&owner, settings, &mut lacks);
+    Fitted::to(definition, version.into())
+}
+
+impl Fitted {
+    /// Adapts a definition to a server of this release.
+    pub(crate) fn to(definition: &Definition, version: Release) -> Result<Fitted> {
+        let mut value = definition.value()?;
+        let mut lacks = Vec::new();
+        let mut has_changed = false;
+        for feature in FEATURES
+            .iter()
+            .filter(|feature| !feature.needs.is_in(version))
+        {
+            for (owner, settings) in places(&mut value, feature.place) {
+                has_changed |= feature.fit(&owner, settings, &mut lacks);
+            }
         }
+        if !Capability::MixedVectors.is_in(version) && has_both_vectors(&value) {
+            let what = "named vectors beside the one without a name";
+            lacks.push((Loss::Data, sentence(what, "", Capability::MixedVectors)));
+        }
+        let definition = match has_changed {
+            true => Definition::parse(value.to_string())?,
+            false => definition.clone(),
+        };
+        Ok(Fitted { definition, lacks })
     }
-    if !Capability::MixedVectors.is_in(version) && has_both_vectors(&value) {
-        let what = "named vectors beside the one without a name";
-        lacks.push((Loss::Data, sentence(what, "", Capability::MixedVectors)));
-    }
-    let definition = match has_changed {
-        true => Definition::parse(value.to_string())?,
-        false => definition.clone(),
-    };
-    Ok(Fitted { definition, lacks })
 }
 
 impl Feature {

@@ -17,7 +17,6 @@ use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::capabilities::Capability;
-use crate::weaviate::api::features::version_numbers;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
@@ -31,7 +30,7 @@ const LATE: Duration = Duration::from_secs(2);
 /// True if servers of this version report every object of a batch that a read-only shard refuses. Older ones report only
 /// the first one as failed, and the others as stored although they are not (1.27, 1.32).
 pub fn reports_refused_batches(version: &str) -> bool {
-    Capability::RefusedBatches.is_in(version_numbers(version))
+    Capability::RefusedBatches.is_in(version)
 }
 
 /// What a shard does with writes.

@@ -16,7 +16,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::sync::Mutex;
-use crate::weaviate::api::capabilities::Version;
+use crate::weaviate::api::capabilities::Release;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
 use crate::weaviate::http::proxy::Proxy;
@@ -85,7 +85,7 @@ pub struct Client {
     pub(in crate::weaviate) nodes: Vec<Client>,
     pub(in crate::weaviate) replicated: ReplicatedCollections,
     /// The server's version, once it was asked for.
-    pub(in crate::weaviate) version: Mutex<Option<Version>>,
+    pub(in crate::weaviate) version: Mutex<Release>,
     /// The server's time in its first reply.
     first_reply: OnceLock<SystemTime>,
     created: Instant,
@@ -212,7 +212,7 @@ impl Client {
         self.created.elapsed()
     }
 
-    pub(in crate::weaviate) fn version(&self) -> Option<Version> {
+    pub(in crate::weaviate) fn version(&self) -> Release {
         *self.version.lock()
     }
 
