@@ -294,7 +294,9 @@ fn an_older_server_compares_its_replicas_object_by_object() {
         ("1.39.0", 0),
     ] {
         let world = Cluster::new(Setup { version, ..USUAL }).world;
-        world.run("col backup Article").with(0);
+        let ended = world.run("col backup Article").with(0);
+        let warnings = ended.stderr.matches("a request for each object").count();
+        assert_eq!(warnings, usize::from(by_id > 0), "{ended:#?}");
         let requests = world.sandbox.requests();
         let paths = requests.iter().map(|it| it.path.as_str());
         let asked: BTreeSet<_> = paths

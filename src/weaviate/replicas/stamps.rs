@@ -41,6 +41,30 @@ impl Client {
             && !self.replicated.get(collection).is_some_and(deletes)
     }
 
+    /// The collections whose replicas must be compared object by object, each with the reason. Returns each only once.
+    pub(crate) fn news_of_slow_comparisons(&self) -> Vec<(CollectionName, &'static str)> {
+        let is_news = |it: &Arc<Replicated>| {
+            self.checks_replicas(&it.name)
+                && !self.lists_each_node()
+                && !self.may_list_above_one(&it.name)
+                && !it.is_cost_reported.swap(true, Ordering::Relaxed)
+        };
+        let with_reason = |it: Arc<Replicated>| {
+            let why = if it.settings().deletes_on_conflict {
+                "with `DeleteOnConflict`"
+            } else {
+                "on this version of Weaviate"
+            };
+            (it.name.clone(), why)
+        };
+        self.replicated
+            .all()
+            .into_iter()
+            .filter(is_news)
+            .map(with_reason)
+            .collect()
+    }
+
     /// The objects of a page, or those of `keys` if it is not empty. `None` if the level would do harm, or if neither gRPC
     /// nor GraphQL can list them: a REST listing has no level.
     pub(in crate::weaviate) async fn stamps_at(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::Wrapping;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use crate::error::Result;
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
@@ -84,6 +85,7 @@ pub(in crate::weaviate) struct Replicated {
     pub block: Mutex<Block>,
     /// The names of the nodes that may hold a replica; empty until they are needed.
     pub nodes: Mutex<Vec<String>>,
+    pub is_cost_reported: AtomicBool,
 }
 
 /// What is known since this run has blocked writes.
@@ -142,6 +144,10 @@ impl ReplicatedCollections {
         self.0.lock().get(name).cloned()
     }
 
+    pub fn all(&self) -> Vec<Arc<Replicated>> {
+        self.0.lock().values().cloned().collect()
+    }
+
     /// Takes the settings from a definition that the server has returned.
     pub fn learn(&self, definition: &Definition) -> Result<()> {
         let (name, settings) = (definition.name()?, Replication::of(definition)?);
@@ -156,6 +162,7 @@ impl ReplicatedCollections {
             evidence: Mutex::default(),
             block: Mutex::default(),
             nodes: Mutex::default(),
+            is_cost_reported: AtomicBool::new(false),
         };
         let known = all.entry(name.clone()).or_insert_with(|| Arc::new(new()));
         *known.settings.lock() = settings;
