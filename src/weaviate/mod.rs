@@ -35,6 +35,7 @@ pub use delete::eraser::{CollectionEraser, is_closed};
 pub use delete::ids::IdSource;
 pub use grpc::Method as GrpcMethod;
 pub(crate) use http::client::Gate;
+pub(crate) use http::client::learnt::SharedFacts;
 pub use http::client::{Client, Role};
 pub use http::connection::{Connection, Transport};
 pub use http::secret::{usable_header_value, usable_key};

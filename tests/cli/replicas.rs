@@ -433,6 +433,24 @@ fn a_read_without_a_proof_is_marked() {
 }
 
 #[test]
+fn the_collections_of_a_run_share_the_wait_for_background_repair() {
+    let world = Cluster::new(Setup {
+        version: "1.36.0",
+        ..USUAL
+    })
+    .world;
+    for name in ["One", "Two"] {
+        let mut definition = sample_definition(name);
+        definition["replicationConfig"] = json!({"factor": 3, "asyncEnabled": true});
+        world.store().create(&definition).unwrap();
+        world.store().fill(name, 2, 4, 1);
+    }
+    let ended = world.run("col backup One Two --retry-for 2s -v").with(0);
+    let waits = ended.stderr.matches("repair its replicas").count();
+    assert!(waits <= 1, "{ended:#?}");
+}
+
+#[test]
 fn what_cannot_be_proven_is_refused_before_any_change() {
     let old = Cluster::new(Setup {
         version: "1.32.0",

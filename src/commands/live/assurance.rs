@@ -264,7 +264,7 @@ impl<'a> ReplicaCheck<'a> {
                 let may_lack = assurance == Some(Assurance::Unproven)
                     && evidence.was_ever_stale
                     && !client.is_blocked(name);
-                if may_lack && self.wait_until_age(REPAIR_TIME).await? {
+                if may_lack && self.wait_for_rest(REPAIR_TIME, client.age()).await? {
                     return client.reconnect().map(ControlFlow::Continue);
                 }
                 Ok(ControlFlow::Break(assurance))
@@ -281,21 +281,22 @@ impl<'a> ReplicaCheck<'a> {
     }
 
     /// Before a second listing that may prove nothing: gives the server the rest of one round of its own repairs since the
-    /// start of this run, and makes new connections.
+    /// start of the command, and makes new connections. One round repairs all collections, so they share the wait.
     pub async fn await_repairs(&self) -> Result<()> {
         let (client, name) = (self.counts.client, self.counts.name);
         if !client.checks_replicas(name) || client.lists_each_node() {
             return Ok(());
         }
-        self.wait_until_age(REPAIR_ROUND).await?;
+        self.wait_for_rest(REPAIR_ROUND, client.age_of_command())
+            .await?;
         client.reconnect()
     }
 
-    /// Waits until this run is so old, if the server repairs its replicas in the meantime. True if it has waited.
-    async fn wait_until_age(&self, age: Duration) -> Result<bool> {
+    /// Waits for the rest of `time`, if the server repairs its replicas in the meantime. True if it has waited.
+    async fn wait_for_rest(&self, time: Duration, passed: Duration) -> Result<bool> {
         let (client, name) = (self.counts.client, self.counts.name);
-        let age = age.min(self.counts.policy.patience.unwrap_or(Duration::MAX));
-        let left = age.saturating_sub(client.age());
+        let time = time.min(self.counts.policy.patience.unwrap_or(Duration::MAX));
+        let left = time.saturating_sub(passed);
         let replication = client.replication(name);
         if left.is_zero() || !replication.is_some_and(|it| it.repairs_in_background) {
             return Ok(false);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, Kind, Result};
 use crate::journal::Reached;
-use crate::weaviate::{Client, Connection, Gate, Replicas, Role};
+use crate::weaviate::{Client, Connection, Gate, Replicas, Role, SharedFacts};
 
 /// A server and how to talk to it.
 #[derive(Clone)]
@@ -14,6 +14,7 @@ pub(crate) struct Server {
     /// Where the settings of the connection come from; a job records it.
     pub reached: Option<Reached>,
     pub gate: Option<Gate>,
+    pub shared: Arc<SharedFacts>,
 }
 
 impl Server {
@@ -24,6 +25,7 @@ impl Server {
             replicas: Replicas::default(),
             reached: None,
             gate: None,
+            shared: Arc::default(),
         }
     }
 
@@ -38,6 +40,7 @@ impl Server {
     /// A new client for it.
     pub fn client(&self, role: Role) -> Result<Arc<Client>> {
         Client::new(&self.connection, role)?
+            .sharing(self.shared.clone())
             .with_gate(self.gate.clone())
             .with_replicas(&self.replicas)
             .map(Arc::new)

@@ -166,7 +166,9 @@ fn replication(given: &Value, data: &Data, settings: &Settings) -> Result<Value,
     let strategy = given["deletionStrategy"]
         .as_str()
         .unwrap_or("TimeBasedResolution");
-    Ok(json!({"factor": factor, "asyncEnabled": false, "deletionStrategy": strategy}))
+    Ok(
+        json!({"factor": factor, "asyncEnabled": factor > 1 && given["asyncEnabled"] == true, "deletionStrategy": strategy}),
+    )
 }
 
 fn time_to_live(

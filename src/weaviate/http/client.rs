@@ -26,7 +26,7 @@ use crate::weaviate::replicas::state::ReplicatedCollections;
 
 pub(in crate::weaviate) mod learnt;
 
-use learnt::{CountMethods, MissingReplicas};
+use learnt::{CountMethods, MissingReplicas, SharedFacts};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,6 +89,7 @@ pub struct Client {
     /// The server's time in its first reply.
     first_reply: OnceLock<SystemTime>,
     created: Instant,
+    pub(in crate::weaviate) shared: Arc<SharedFacts>,
     /// False at the start and after each transient failure.
     pub(in crate::weaviate) is_known_ready: AtomicBool,
     /// The size of the last reply plus a reserve, in bytes.
@@ -132,6 +133,7 @@ impl Client {
             version: Mutex::default(),
             first_reply: OnceLock::new(),
             created: Instant::now(),
+            shared: Arc::default(),
             is_confirmed: AtomicBool::new(false),
             is_met: AtomicBool::new(false),
             is_known_ready: AtomicBool::new(false),
@@ -140,6 +142,11 @@ impl Client {
             connection: connection.clone(),
             gate: None,
         })
+    }
+
+    pub(crate) fn sharing(self, shared: Arc<SharedFacts>) -> Self {
+        shared.began.get_or_init(|| self.created);
+        Client { shared, ..self }
     }
 
     pub(crate) fn with_gate(self, gate: Option<Gate>) -> Self {
@@ -196,6 +203,7 @@ impl Client {
         Ok(Client {
             replicated: self.replicated.clone(),
             gate: self.gate.clone(),
+            shared: self.shared.clone(),
             ..Client::new(&connection, self.role)?.with_replicas(&self.replicas)?
         })
     }
@@ -210,6 +218,11 @@ impl Client {
     /// The time since the client was created.
     pub(crate) fn age(&self) -> Duration {
         self.created.elapsed()
+    }
+
+    /// The time since the command created its first client for this server.
+    pub(crate) fn age_of_command(&self) -> Duration {
+        self.shared.began.get().unwrap_or(&self.created).elapsed()
     }
 
     pub(in crate::weaviate) fn version(&self) -> Release {

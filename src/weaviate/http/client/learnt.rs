@@ -2,6 +2,14 @@
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::time::Instant;
+
+/// What the clients of one command share about their server.
+#[derive(Default)]
+pub(crate) struct SharedFacts {
+    /// When the first of them was created.
+    pub(in crate::weaviate) began: OnceLock<Instant>,
+}
 
 /// The known state of the methods of counting.
 #[derive(Default)]
