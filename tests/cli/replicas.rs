@@ -28,6 +28,7 @@ struct Setup {
     has_tenants: bool,
     version: &'static str,
     is_balanced: bool,
+    factor: usize,
 }
 
 const USUAL: Setup = Setup {
@@ -35,6 +36,7 @@ const USUAL: Setup = Setup {
     has_tenants: false,
     version: "1.40.0",
     is_balanced: false,
+    factor: 3,
 };
 
 /// Each strategy with and without tenants.
@@ -59,7 +61,8 @@ impl Cluster {
     fn new(setup: Setup) -> Self {
         let store = Store::cluster(3);
         let mut definition = sample_definition("Article");
-        definition["replicationConfig"] = json!({"factor": 3, "deletionStrategy": setup.strategy});
+        definition["replicationConfig"] =
+            json!({"factor": setup.factor, "deletionStrategy": setup.strategy});
         definition["multiTenancyConfig"] = json!({"enabled": setup.has_tenants});
         store.create(&definition).unwrap();
         for tenant in ["amber", "blue"] {
@@ -236,6 +239,41 @@ fn a_backup_and_a_copy_wait_for_the_repair_and_read_what_they_have_missed() {
         let cluster = Cluster::stale(setup, 7);
         cluster.run_until_repaired("col copy Article Copy").with(0);
         cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
+    }
+}
+
+#[test]
+fn replicas_that_movement_has_added_are_compared() {
+    let state = json!({"shardingState": {"shards": [{"shard": "s", "replicas": ["node1", "node2", "node3"]}]}});
+    let nodes =
+        json!({"nodes": [{"shards": null}, {"shards": [{"name": "s", "numberOfReplicas": 3}]}]});
+    for (version, told) in [
+        ("1.40.0", None),
+        ("1.39.0", Some(("/v1/replication/sharding-state", state))),
+        ("1.39.0", Some(("/v1/nodes/Article", nodes))),
+    ] {
+        let cluster = Cluster::new(Setup {
+            version,
+            factor: 1,
+            ..USUAL
+        });
+        cluster.store().add_replicas("Article");
+        cluster.miss(|store| change(store, 0));
+        if let Some((path, body)) = told {
+            let answer = Fault::Status {
+                status: 200,
+                retry_after: None,
+                body: body.to_string(),
+            };
+            cluster
+                .world
+                .sandbox
+                .faults()
+                .add(Rule::new("GET", path, When::Always, answer));
+        }
+        let truth = cluster.store().dump("Article");
+        cluster.world.run("col backup Article --verify").with(0);
+        assert!(cluster.archived() == truth, "{version}");
     }
 }
 

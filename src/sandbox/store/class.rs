@@ -197,6 +197,8 @@ pub(in crate::sandbox) struct Class {
     pub(in crate::sandbox) properties: Vec<Property>,
     pub(in crate::sandbox) shards: Vec<Shard>,
     pub(in crate::sandbox) partitions: BTreeMap<String, Partition>,
+    /// True if replica movement has copied its shards to the other nodes.
+    pub(in crate::sandbox) has_copies: bool,
 }
 
 impl Class {
@@ -208,6 +210,7 @@ impl Class {
             properties: Vec::new(),
             shards: Vec::new(),
             partitions: BTreeMap::new(),
+            has_copies: false,
         };
         class.define(definition);
         if !class.has_tenants() {
@@ -246,7 +249,7 @@ impl Class {
     }
 
     pub(in crate::sandbox) fn is_replicated(&self) -> bool {
-        self.definition["replicationConfig"]["factor"].as_u64() > Some(1)
+        self.has_copies || self.definition["replicationConfig"]["factor"].as_u64() > Some(1)
     }
 
     /// A flag in `multiTenancyConfig`.

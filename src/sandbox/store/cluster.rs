@@ -46,6 +46,13 @@ impl Store {
         set(&mut self.write().nodes.deaf, node, is_deaf);
     }
 
+    /// Copies the shards of a collection to every node, as replica movement does: its factor stays.
+    pub fn add_replicas(&self, collection: &str) {
+        if let Some(class) = self.write().class_mut(collection) {
+            class.has_copies = true;
+        }
+    }
+
     /// A copy of what one node holds.
     pub fn replica(&self, node: usize) -> Store {
         let mut data = self.shared().read().clone();

@@ -185,7 +185,9 @@ impl Client {
                 }
                 error
             })?;
-        self.definition(&reply)
+        let stored = self.definition(&reply)?;
+        self.replicated.note_new(stored.name()?);
+        self.replicated.learn(&stored).map(|()| stored)
     }
 
     /// Changes the settings of a collection.
@@ -243,12 +245,21 @@ impl Client {
     /// shard is on no available node, the result is a transient error. The same applies if it has fewer than
     /// `replicas` replicas, unless that is allowed.
     pub async fn shards(&self, name: &CollectionName, replicas: usize) -> Result<Vec<String>> {
+        let shards = self.available_shards(name, replicas).await?;
+        Ok(shards.into_iter().map(|shard| shard.name).collect())
+    }
+
+    /// Like [`Client::shards`], with all that the server says about them.
+    pub(in crate::weaviate) async fn available_shards(
+        &self,
+        name: &CollectionName,
+        replicas: usize,
+    ) -> Result<Vec<Shard>> {
         let reply = self.get(&format!("schema/{name}/shards")).await?;
-        let shards: Vec<Shard> = self.parse("list shards", &reply)?;
+        let mut shards: Vec<Shard> = self.parse("list shards", &reply)?;
         self.check_shards(name, &shards, replicas).await?;
-        let mut names: Vec<String> = shards.into_iter().map(|shard| shard.name).collect();
-        names.sort();
-        Ok(names)
+        shards.sort_by(|one, two| one.name.cmp(&two.name));
+        Ok(shards)
     }
 
     /// The tenants of a collection, sorted by name.

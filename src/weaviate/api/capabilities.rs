@@ -62,6 +62,8 @@ pub(crate) enum Capability {
     /// Named vectors together with an unnamed vector.
     MixedVectors,
     Muvera,
+    /// A shard can get more replicas than the factor of its collection.
+    ReplicaMovement,
     Aliases,
     /// Requests need the permissions that docs/reference/permissions.md lists.
     CurrentPermissions,
@@ -97,7 +99,7 @@ impl Capability {
             Self::CurrentApi => 27,
             Self::MultiVectors => 29,
             Self::BlockMaxWand | Self::MixedVectors => 30,
-            Self::Muvera => 31,
+            Self::Muvera | Self::ReplicaMovement => 31,
             Self::Aliases | Self::CurrentPermissions | Self::RotationalQuantization => 32,
             Self::OneBitRotationalQuantization | Self::SkipDefaultQuantization => 33,
             Self::FlatRotationalQuantization => 34,

@@ -29,23 +29,28 @@ impl Incarnation {
         definition: &Definition,
     ) -> Result<Self> {
         let replicas = definition.replicas()?;
-        if definition.has_tenants()? {
+        let listed = if definition.has_tenants()? {
+            None
+        } else {
+            match client.available_shards(name, replicas).await {
+                // The key may not have permission to list shards.
+                Err(error) if error.kind() == Kind::Unauthorised => None,
+                // The server returns 404 while it creates or deletes a definition and its shards.
+                Err(error) if error.reaction() == Reaction::Permanent => {
+                    return Err(error.with_reaction(Reaction::Suspect));
+                }
+                shards => Some(shards?),
+            }
+        };
+        if listed.is_none() {
             client.check_nodes(name, replicas).await?;
-            return Ok(Incarnation { shards: Vec::new() });
         }
-        match client.shards(name, replicas).await {
-            Ok(shards) => Ok(Incarnation { shards }),
-            // The key may not have permission to list shards.
-            Err(error) if error.kind() == Kind::Unauthorised => {
-                client.check_nodes(name, replicas).await?;
-                Ok(Incarnation { shards: Vec::new() })
-            }
-            // The server returns 404 while it creates or deletes a definition and its shards.
-            Err(error) if error.reaction() == Reaction::Permanent => {
-                Err(error.with_reaction(Reaction::Suspect))
-            }
-            Err(error) => Err(error),
-        }
+        let shards = listed.unwrap_or_default();
+        client
+            .find_added_replicas(name, definition, &shards)
+            .await?;
+        let shards = shards.into_iter().map(|shard| shard.name).collect();
+        Ok(Incarnation { shards })
     }
 
     /// Writes the incarnation as one line of text.

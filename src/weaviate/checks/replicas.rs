@@ -157,8 +157,7 @@ impl Client {
 
     /// False for a cluster, and if the key may not read this.
     pub(crate) async fn is_single_node(&self) -> Result<bool> {
-        let members = self.members().await?;
-        Ok(members.statistics.len() == 1 && members.away().is_empty())
+        Ok(self.members().await?.is_single())
     }
 
     /// The addresses under which the nodes of the cluster know each other; empty if the key may not read them.
@@ -185,7 +184,7 @@ fn are_away(nodes: &[String]) -> String {
 }
 
 #[derive(Default, Deserialize)]
-struct Members {
+pub(in crate::weaviate) struct Members {
     #[serde(default)]
     statistics: Vec<Member>,
 }
@@ -220,6 +219,10 @@ impl Member {
 }
 
 impl Members {
+    pub fn is_single(&self) -> bool {
+        self.statistics.len() == 1 && self.away().is_empty()
+    }
+
     /// A node that is down for some time is not listed any more, but the other nodes still know that it should exist.
     fn away(&self) -> Vec<String> {
         let there = || self.statistics.iter().filter(|member| member.is_there());

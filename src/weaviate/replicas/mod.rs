@@ -5,8 +5,9 @@
 //! returned object right. Whether objects are missing is known only if the ids of other replicas were seen; otherwise the
 //! caller compares counts, with the [`Evidence`](state::Evidence) that the client has collected.
 //!
-//! A collection with one replica causes no request here.
+//! A collection with one replica causes no request here, once that is known.
 
+mod added;
 pub(super) mod nodes;
 pub(super) mod object;
 pub(super) mod options;

@@ -217,7 +217,7 @@ impl Client {
                     .map(|()| true);
             }
         }
-        if self.check_nodes(name, factor).await? {
+        if self.check_nodes(name, collection.settings().most).await? {
             return Ok(true);
         }
         for node in &self.nodes {

@@ -143,7 +143,8 @@ impl Client {
             ));
         };
         let (holders, answers) = (poll.holders(), poll.answers());
-        let is_decided = holders.max(answers - holders) >= settings.majority();
+        let majority = settings.majority().max(answers / 2 + 1);
+        let is_decided = holders.max(answers - holders) >= majority;
         if !is_decided && answers < settings.factor {
             match poll.failure {
                 Some(failure) if answers == 0 => return Err(failure),
@@ -159,8 +160,8 @@ impl Client {
                 .is_some_and(|it| it.message().contains(words))
         };
         // Only the server sees tombstones, so only it can recognise a write that a single replica has acknowledged.
-        let exists = says(LIVE_IS_NEWER)
-            || !says(DELETION_IS_NEWER) && answers - holders < settings.majority();
+        let exists =
+            says(LIVE_IS_NEWER) || !says(DELETION_IS_NEWER) && answers - holders < majority;
         let newest = poll.newest().filter(|_| exists);
         if let Some(node) = poll.behind() {
             collection.dispute(request.key);
@@ -207,7 +208,7 @@ impl Client {
         }
         let mut poll = Poll::default();
         // Nodes without a replica fail, and only after many attempts.
-        while poll.answers() < factor
+        while poll.answers() < collection.settings().most
             && let Some((node, answer)) = asked.next().await
         {
             let version = |body: Bytes| {

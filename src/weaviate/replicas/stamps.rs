@@ -73,6 +73,8 @@ impl Client {
         request: &PageRequest<'_>,
         keys: &[Key],
     ) -> Result<Option<Stamps>> {
+        let is_alone = self.replicated.is_alone(request.collection, request.tenant);
+        let level = if is_alone { Level::One } else { level };
         if level != Level::One && !self.may_list_above_one(request.collection) {
             return Ok(None);
         }
@@ -85,7 +87,7 @@ impl Client {
         }
         let reply = self.call(grpc, GrpcMethod::Search, search).await?;
         let found = FoundPage::parse(reply, request.tenant)?;
-        let stamp = |at| found.is_consistent(at).then(|| found.times(at).updated);
+        let stamp = |at| (is_alone || found.is_consistent(at)).then(|| found.times(at).updated);
         let stamps = (0..found.len()).map(|at| (found.key(at).id, stamp(at)));
         Ok(Some(stamps.collect()))
     }

@@ -16,7 +16,10 @@ const MAX_DISPUTED: usize = 10_000;
 /// The replication settings of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Replication {
+    /// Every shard has at least so many replicas.
     pub factor: usize,
+    /// No shard has more.
+    pub most: usize,
     /// True if a repair deletes a live object for which any replica has an older tombstone. Then nothing may be read
     /// above level ONE.
     pub deletes_on_conflict: bool,
@@ -29,6 +32,7 @@ impl Replication {
         let settings = &definition.value()?["replicationConfig"];
         Ok(Replication {
             factor: definition.replicas()?,
+            most: definition.replicas()?,
             deletes_on_conflict: settings["deletionStrategy"] == "DeleteOnConflict",
             repairs_in_background: settings["asyncEnabled"] == true,
         })
@@ -133,26 +137,72 @@ pub(in crate::weaviate) fn ids_within(
     within.map(|key| key.id).collect()
 }
 
+/// The number of replicas of shards, by their names.
+pub(in crate::weaviate) type ReplicaCounts = BTreeMap<String, usize>;
+
 /// The replicated collections whose definitions a client has seen. Clones share them.
 #[derive(Clone, Default)]
-pub(in crate::weaviate) struct ReplicatedCollections(
-    Arc<Mutex<BTreeMap<CollectionName, Arc<Replicated>>>>,
-);
+pub(in crate::weaviate) struct ReplicatedCollections {
+    all: Arc<Mutex<BTreeMap<CollectionName, Arc<Replicated>>>>,
+    /// The shards with more replicas than the factor, for each collection that was examined.
+    added: Arc<Mutex<BTreeMap<CollectionName, ReplicaCounts>>>,
+}
 
 impl ReplicatedCollections {
     pub fn get(&self, name: &CollectionName) -> Option<Arc<Replicated>> {
-        self.0.lock().get(name).cloned()
+        self.all.lock().get(name).cloned()
     }
 
     pub fn all(&self) -> Vec<Arc<Replicated>> {
-        self.0.lock().values().cloned().collect()
+        self.all.lock().values().cloned().collect()
+    }
+
+    pub fn has_counts(&self, name: &CollectionName) -> bool {
+        self.added.lock().contains_key(name)
+    }
+
+    /// Takes the true numbers of replicas.
+    pub fn learn_counts(
+        &self,
+        name: &CollectionName,
+        definition: &Definition,
+        mut counts: ReplicaCounts,
+    ) -> Result<()> {
+        let factor = definition.replicas()?;
+        counts.retain(|_, count| *count > factor);
+        let has_added = !counts.is_empty();
+        self.added.lock().insert(name.clone(), counts);
+        if has_added {
+            self.learn(definition)?;
+        }
+        Ok(())
+    }
+
+    /// Call it for a collection that was created a moment ago.
+    pub fn note_new(&self, name: CollectionName) {
+        self.added.lock().insert(name, ReplicaCounts::new());
+    }
+
+    /// True for a tenant with one replica, in a collection where others have got more.
+    pub fn is_alone(&self, name: &CollectionName, tenant: &Tenant) -> bool {
+        let has_added = |tenant: &str| {
+            self.added
+                .lock()
+                .get(name)
+                .is_some_and(|it| it.contains_key(tenant))
+        };
+        self.get(name).is_some_and(|it| it.settings().factor == 1)
+            && !tenant.name().is_none_or(has_added)
     }
 
     /// Takes the settings from a definition that the server has returned.
     pub fn learn(&self, definition: &Definition) -> Result<()> {
-        let (name, settings) = (definition.name()?, Replication::of(definition)?);
-        let mut all = self.0.lock();
-        if settings.factor < 2 {
+        let (name, mut settings) = (definition.name()?, Replication::of(definition)?);
+        if let Some(added) = self.added.lock().get(&name) {
+            settings.most = added.values().copied().fold(settings.most, usize::max);
+        }
+        let mut all = self.all.lock();
+        if settings.most < 2 {
             all.remove(&name);
             return Ok(());
         }

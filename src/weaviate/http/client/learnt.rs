@@ -9,6 +9,7 @@ use std::time::Instant;
 pub(crate) struct SharedFacts {
     /// When the first of them was created.
     pub(in crate::weaviate) began: OnceLock<Instant>,
+    pub(in crate::weaviate) may_be_cluster: OnceLock<bool>,
 }
 
 /// The known state of the methods of counting.

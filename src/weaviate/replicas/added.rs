@@ -1,0 +1,118 @@
+//! Finds the replicas that replica movement has added to shards. The factor in the definition does not count them.
+
+use reqwest::{Method, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::error::Result;
+use crate::model::{CollectionName, Definition};
+use crate::weaviate::api::capabilities::Capability;
+use crate::weaviate::checks::replicas::{Members, Shard};
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::replicas::state::ReplicaCounts;
+
+/// The reply of either route.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Placement {
+    sharding_state: Option<PlacedShards>,
+    nodes: Option<Vec<PlacedShards>>,
+}
+
+#[derive(Deserialize)]
+struct PlacedShards {
+    shards: Option<Vec<PlacedShard>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PlacedShard {
+    #[serde(alias = "shard")]
+    name: String,
+    replicas: Option<Vec<String>>,
+    number_of_replicas: Option<usize>,
+}
+
+impl Placement {
+    fn counts(self) -> ReplicaCounts {
+        let lists = self.nodes.into_iter().flatten().chain(self.sharding_state);
+        let count = |it: PlacedShard| {
+            Some((
+                it.name,
+                it.replicas.map(|all| all.len()).or(it.number_of_replicas)?,
+            ))
+        };
+        lists
+            .filter_map(|it| it.shards)
+            .flatten()
+            .filter_map(count)
+            .collect()
+    }
+}
+
+impl Client {
+    /// Learns how many replicas the shards really have. `shards` is empty if they were not listed. The first answer
+    /// holds for this client, so that all pages of a read are checked in the same way.
+    pub(in crate::weaviate) async fn find_added_replicas(
+        &self,
+        name: &CollectionName,
+        definition: &Definition,
+        shards: &[Shard],
+    ) -> Result<()> {
+        if !Capability::ReplicaMovement.is_in(self.version()) || self.replicated.has_counts(name) {
+            return Ok(());
+        }
+        let counts = if !shards.is_empty() && Capability::ReplicaStatus.is_in(self.version()) {
+            shards
+                .iter()
+                .map(|it| (it.name.clone(), it.nodes().count()))
+                .collect()
+        } else if self.may_be_cluster().await? {
+            self.replica_counts(name).await?
+        } else {
+            ReplicaCounts::new()
+        };
+        self.replicated.learn_counts(name, definition, counts)
+    }
+
+    async fn may_be_cluster(&self) -> Result<bool> {
+        if let Some(known) = self.shared.may_be_cluster.get() {
+            return Ok(*known);
+        }
+        let members: Members = self.if_told("cluster/statistics").await?;
+        Ok(*self
+            .shared
+            .may_be_cluster
+            .get_or_init(|| !members.is_single()))
+    }
+
+    /// Empty if the key has neither `read_replicate` nor `read_nodes`.
+    async fn replica_counts(&self, name: &CollectionName) -> Result<ReplicaCounts> {
+        let state = format!("replication/sharding-state?collection={name}");
+        let counts = self.if_told::<Placement>(&state).await?.counts();
+        if !counts.is_empty() {
+            return Ok(counts);
+        }
+        // The replicas stay when movement is turned off again, and with it that route.
+        let nodes = format!("nodes/{name}?output=verbose");
+        self.if_told(&nodes).await.map(Placement::counts)
+    }
+
+    /// The reply; the default if the server refuses the request, or if a gateway does not pass the route on.
+    async fn if_told<T: Default + DeserializeOwned>(&self, path: &str) -> Result<T> {
+        let reply = match self
+            .exchange(&Method::GET, path, None, Patience::Read)
+            .await
+        {
+            Ok(reply) if reply.status == StatusCode::NOT_FOUND => return Ok(T::default()),
+            Ok(reply) if reply.status == StatusCode::UNAUTHORIZED => self.get(path).await,
+            reply => reply.and_then(|reply| self.judge(reply)),
+        };
+        match reply {
+            Ok(reply) => Ok(serde_json::from_slice(&reply.body).unwrap_or_default()),
+            Err(error) if error.is_unavailable() => Err(self.believe(error).await),
+            Err(_) => Ok(T::default()),
+        }
+    }
+}
