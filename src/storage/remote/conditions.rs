@@ -4,6 +4,7 @@
 //! make two runs believe that they are alone. So the store is asked first, with writes that it must refuse.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -16,6 +17,9 @@ use crate::storage::Swapped;
 
 /// How often a value is looked at again because it changed before it was written.
 const TRIES: u32 = 8;
+
+/// Google and R2 allow one write of a key in a second.
+const BETWEEN_WRITES: Duration = Duration::from_millis(1_100);
 
 type Outcome<T> = object_store::Result<T>;
 
@@ -91,14 +95,30 @@ async fn value(
 
 /// True if the store refuses to write where a condition does not hold. `probe` is there afterwards.
 pub(super) async fn are_honoured(store: Arc<dyn ObjectStore>, probe: Path) -> Outcome<bool> {
-    // Without a body: a store that refuses a request before it has read the body closes the connection.
-    let put = |mode: PutMode| store.put_opts(&probe, PutPayload::new(), mode.into());
+    let put = |mode| put_probe(&*store, &probe, mode);
     put(PutMode::Overwrite).await?;
     let other = UpdateVersion {
         e_tag: Some("\"00000000000000000000000000000000\"".to_owned()),
         version: Some("1".to_owned()),
     };
     Ok(is_refused(put(PutMode::Update(other)).await)? && is_refused(put(PutMode::Create).await)?)
+}
+
+/// Waits if the key is written too often. A retry would repeat the whole probe, and be too fast again.
+async fn put_probe(store: &dyn ObjectStore, probe: &Path, mode: PutMode) -> Outcome<()> {
+    // Without a body: a store that refuses a request before it has read the body closes the connection.
+    let put = || store.put_opts(probe, PutPayload::new(), mode.clone().into());
+    match put().await {
+        Err(cause) if has_status(&cause, 429) => {
+            tokio::time::sleep(BETWEEN_WRITES).await;
+            put().await.map(drop)
+        }
+        outcome => outcome.map(drop),
+    }
+}
+
+fn has_status(cause: &Cause, status: u16) -> bool {
+    Reply::of(cause).is_some_and(|it| it.status == status)
 }
 
 fn is_refused<T>(outcome: Outcome<T>) -> Outcome<bool> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures_util::future::BoxFuture;
-use http::header::AUTHORIZATION;
+use http::header::{AUTHORIZATION, CONNECTION, IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use http_body_util::BodyExt as _;
 use jiff::Timestamp;
@@ -81,6 +81,7 @@ impl HttpService for Transport {
         Box::pin(async move {
             if request.method() == Method::PUT {
                 self.add_checksum(&mut request).await?;
+                close_after_probe(&mut request);
             }
             let mut response = match self.time_for(&request) {
                 Some(limit) => self.upload(request, limit).await?,
@@ -162,6 +163,17 @@ impl Transport {
             let why = format!("the upload timed out after {limit}");
             Err(HttpError::new_boxed(HttpErrorKind::Timeout, why.into()))
         })
+    }
+}
+
+/// MinIO closes the connection after a condition that does not hold, and does not say so. The next request would fail.
+fn close_after_probe(request: &mut HttpRequest) {
+    let headers = request.headers();
+    let is_conditional = headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH);
+    if is_conditional && request.body().is_empty() {
+        request
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
     }
 }
 

@@ -6,6 +6,7 @@ mod backups;
 mod conformance;
 mod desk;
 mod faults;
+mod probe;
 mod recovery;
 mod refusals;
 mod settings;
