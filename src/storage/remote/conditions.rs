@@ -31,12 +31,29 @@ pub(super) async fn swap(
     to: Bytes,
 ) -> Outcome<Swapped> {
     let mut tries = TRIES;
+    let mut refused = None;
+    // How often the store has refused the tag that it still shows.
+    let mut false_refusals = 0;
     loop {
         let found = value(&store, &location).await?;
+        let tag = found.as_ref().and_then(|(_, it)| it.e_tag.clone());
+        false_refusals = if tag.is_some() && tag == refused {
+            false_refusals + 1
+        } else {
+            0
+        };
+        let is_bare = false_refusals % 2 == 1;
         let mode = match found {
             // Also after a write whose answer was lost.
             Some((value, _)) if value == to => return Ok(Swapped::Yes),
-            Some((value, version)) if Some(&value) == from.as_ref() => PutMode::Update(version),
+            Some(_) if false_refusals == TRIES - 1 => return Ok(Swapped::Unsupported),
+            Some((value, mut version)) if Some(&value) == from.as_ref() => {
+                // Some versions of Ceph accept a tag only without its quotes.
+                if is_bare {
+                    version.e_tag = version.e_tag.map(|it| it.replace('"', ""));
+                }
+                PutMode::Update(version)
+            }
             None if from.is_none() => PutMode::Create,
             other => return Ok(Swapped::No(other.map(|(value, _)| value.to_vec()))),
         };
@@ -44,7 +61,10 @@ pub(super) async fn swap(
         tries -= 1;
         match written.await {
             Ok(_) => return Ok(Swapped::Yes),
-            Err(cause) if is_refusal(&cause) && tries > 0 => {}
+            Err(cause) if is_refusal(&cause) && tries > 0 => {
+                refused = tag.filter(|_| has_status(&cause, 412))
+            }
+            Err(cause) if is_bare && is_unsupported(&cause) && tries > 0 => {}
             Err(cause) => return Err(cause),
         }
     }

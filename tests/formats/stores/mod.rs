@@ -10,6 +10,7 @@ mod probe;
 mod recovery;
 mod refusals;
 mod settings;
+mod tags;
 mod thousands;
 
 use support::object_store;
