@@ -6,6 +6,7 @@
 pub(super) mod address;
 mod client;
 mod conditions;
+mod listing;
 pub(super) mod meaning;
 mod profile;
 mod removal;

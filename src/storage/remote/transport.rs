@@ -21,6 +21,7 @@ use object_store::client::{
 };
 use object_store::{ClientConfigKey, ClientOptions};
 
+use super::listing;
 use super::reply::Reply;
 
 /// An upload may be as slow as this, in bytes per second, before its first time-out.
@@ -83,6 +84,7 @@ impl HttpService for Transport {
                 self.add_checksum(&mut request).await?;
                 close_after_probe(&mut request);
             }
+            let is_listing = listing::is_listing(&request);
             let mut response = match self.time_for(&request) {
                 Some(limit) => self.upload(request, limit).await?,
                 None => self.usual.execute(request).await?,
@@ -97,6 +99,11 @@ impl HttpService for Transport {
             }
             if let Some(lock) = Lock::of(response.headers()) {
                 response.extensions_mut().insert(lock);
+            }
+            if is_listing && response.status().is_success() {
+                let (head, body) = response.into_parts();
+                let body = listing::without_foreign_keys(&body.bytes().await?);
+                response = HttpResponse::from_parts(head, body.into());
             }
             Ok(response)
         })

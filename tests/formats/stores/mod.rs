@@ -6,6 +6,7 @@ mod backups;
 mod conformance;
 mod desk;
 mod faults;
+mod foreign_keys;
 mod probe;
 mod recovery;
 mod refusals;
