@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
-use object_store::azure::MicrosoftAzureBuilder;
+use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 
@@ -69,7 +69,7 @@ impl Address {
                 store.map(|store| Arc::new(store) as _)
             }
             Service::Azure => {
-                let builder = MicrosoftAzureBuilder::from_env()
+                let builder = azure_of_environment()
                     .with_client_options(client_options("AZURE_")?)
                     .with_container_name(&self.bucket)
                     .with_retry(once());
@@ -105,10 +105,11 @@ impl Address {
                 options = options.with_root_certificate(certificate);
             }
         }
-        let endpoint = or_profile(
-            &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"],
-            "endpoint_url",
-        );
+        let variables = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+        let endpoint = match variables.iter().find_map(|name| std::env::var(name).ok()) {
+            None => profile.endpoint()?,
+            set => set,
+        };
         // Whoever names an endpoint without TLS means it.
         if endpoint
             .as_ref()
@@ -149,6 +150,35 @@ impl Address {
             builder = token.map_or(builder.clone(), |token| builder.with_token(token));
         }
         Ok(builder)
+    }
+}
+
+/// Also reads the variables of the `az` tool, unless they are about another account.
+fn azure_of_environment() -> MicrosoftAzureBuilder {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let mut builder = MicrosoftAzureBuilder::from_env();
+    match (
+        builder.get_config_value(&AzureConfigKey::AccountName),
+        variable("AZURE_STORAGE_ACCOUNT"),
+    ) {
+        (None, Some(account)) => builder = builder.with_account(account),
+        (Some(own), Some(other)) if own != other => return builder,
+        _ => {}
+    }
+    let others = [
+        AzureConfigKey::AccessKey,
+        AzureConfigKey::SasKey,
+        AzureConfigKey::ClientId,
+    ];
+    match variable("AZURE_STORAGE_KEY") {
+        Some(key)
+            if others
+                .iter()
+                .all(|it| builder.get_config_value(it).is_none()) =>
+        {
+            builder.with_access_key(key)
+        }
+        _ => builder,
     }
 }
 

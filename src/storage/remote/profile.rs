@@ -20,6 +20,8 @@ const INDIRECT: [&str; 5] = [
 pub(super) struct Profile {
     name: String,
     settings: BTreeMap<String, String>,
+    /// The section that its setting `services` names.
+    services: Option<BTreeMap<String, String>>,
 }
 
 impl Profile {
@@ -48,7 +50,32 @@ impl Profile {
             return Err(Error::new(Kind::Usage, message)
                 .with_hint("check AWS_PROFILE, ~/.aws/config and ~/.aws/credentials"));
         }
-        Ok(Profile { name, settings })
+        let services = settings.get("services").and_then(|name| {
+            let mut services = BTreeMap::new();
+            read_section(config, &format!("services {name}"), &mut services).then_some(services)
+        });
+        Ok(Profile {
+            name,
+            settings,
+            services,
+        })
+    }
+
+    /// The endpoint of S3. A missing section of services is refused, because requests would go to Amazon.
+    pub fn endpoint(&self) -> Result<Option<String>> {
+        let own = self
+            .services
+            .as_ref()
+            .and_then(|it| it.get("s3.endpoint_url"));
+        let endpoint = own.or(self.settings.get("endpoint_url"));
+        if let (None, None, Some(name)) = (endpoint, &self.services, self.get("services")) {
+            let message = format!(
+                "the AWS profile `{}` needs the section `[services {name}]`",
+                self.name
+            );
+            return Err(Error::new(Kind::Usage, message).with_hint("check ~/.aws/config"));
+        }
+        Ok(endpoint.cloned())
     }
 
     /// The value of a setting.
@@ -90,20 +117,29 @@ fn text(path: Option<PathBuf>) -> Result<String> {
     }
 }
 
-/// Adds the settings of a section; false if it is missing. Indented lines belong to a setting of the tools alone.
+/// Adds the settings of a section; false if it is missing. A setting that is indented below `s3 =` is called `s3.NAME`.
 fn read_section(text: &str, section: &str, settings: &mut BTreeMap<String, String>) -> bool {
     let (mut is_inside, mut is_found) = (false, false);
+    // The last setting that is not nested, and its indentation.
+    let mut outer: Option<(String, usize)> = None;
     for line in text.lines() {
         if let Some(title) = line.trim().strip_prefix('[') {
             let title = title.split(']').next().unwrap_or_default();
             let words: Vec<&str> = title.split_whitespace().collect();
             is_inside = words.join(" ").replace('"', "") == section;
             is_found |= is_inside;
+            outer = None;
         } else if is_inside
-            && !line.starts_with([' ', '\t', '#', ';'])
+            && !line.trim_start().starts_with(['#', ';'])
             && let Some((name, value)) = line.split_once('=')
         {
-            settings.insert(name.trim().to_ascii_lowercase(), value.trim().to_owned());
+            let mut name = name.trim().to_ascii_lowercase();
+            let indentation = line.len() - line.trim_start().len();
+            match &outer {
+                Some((outer, less)) if *less < indentation => name = format!("{outer}.{name}"),
+                _ => outer = Some((name.clone(), indentation)),
+            }
+            settings.insert(name, value.trim().to_owned());
         }
     }
     is_found

@@ -87,7 +87,7 @@ const CODES: [(Trouble, &str); 11] = [
     (
         Trouble::Transient,
         "InternalError SlowDown ServiceUnavailable RequestTimeout OperationAborted IncompleteBody KMS.ThrottlingException \
-         BadDigest Md5Mismatch XAmzContentSHA256Mismatch XAmzContentChecksumMismatch",
+         IDPCommunicationError Throttling BadDigest Md5Mismatch XAmzContentSHA256Mismatch XAmzContentChecksumMismatch",
     ),
 ];
 

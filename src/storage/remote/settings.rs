@@ -21,13 +21,14 @@ const ENDPOINTS: [&str; 10] = [
     "msi_endpoint",
 ];
 const REGIONS: [&str; 2] = ["region", "default_region"];
-const CREDENTIALS: [&str; 7] = [
+const CREDENTIALS: [&str; 8] = [
     "access_key_id",
     "secret_access_key",
     "session_token",
     "token",
     "storage_token",
     "bearer_token",
+    "storage_account",
     "storage_account_name",
 ];
 

@@ -7,6 +7,7 @@ mod conformance;
 mod desk;
 mod faults;
 mod foreign_keys;
+mod official_tools;
 mod probe;
 mod recovery;
 mod refusals;
