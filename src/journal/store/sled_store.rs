@@ -6,6 +6,7 @@
 //! and writes again from our settings. sled may panic on damaged data, in `open` and later, so we turn panics into
 //! errors. Background flushing is off: only a commit writes.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions, TryLockError};
 use std::os::unix::fs::PermissionsExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,6 +15,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
+use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Job, JobId};
 use crate::journal::store::ledger::{Changes, Ledger, Medium, Take};
@@ -73,6 +75,7 @@ pub(in crate::journal) struct SledMedium {
     db: Option<sled::Db>,
     file: File,
     dir: PathBuf,
+    synced_blobs: BTreeSet<PathBuf>,
 }
 
 impl SledMedium {
@@ -90,7 +93,27 @@ impl SledMedium {
             db: Some(db),
             file,
             dir: dir.to_owned(),
+            synced_blobs: BTreeSet::new(),
         })
+    }
+
+    /// sled writes each large page once, into a file of its own that it never syncs.
+    fn sync_blobs(&mut self) -> std::io::Result<()> {
+        let folder = self.dir.join("blobs");
+        let blobs = fs::read_dir(&folder)?.map(|entry| entry.map(|it| it.path()));
+        let blobs: BTreeSet<PathBuf> = blobs.collect::<std::io::Result<_>>()?;
+        for new in blobs.difference(&self.synced_blobs) {
+            match File::open(new) {
+                // A later page has replaced it.
+                Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => {}
+                file => file?.sync_data()?,
+            }
+        }
+        if !blobs.is_subset(&self.synced_blobs) {
+            disk::sync_folder(&folder)?;
+        }
+        self.synced_blobs = blobs;
+        Ok(())
     }
 
     /// Runs an operation of sled and turns a panic into an error.
@@ -130,8 +153,8 @@ impl Medium for SledMedium {
     }
 
     fn sync_data(&mut self) -> Result<()> {
-        self.file
-            .sync_data()
+        self.sync_blobs()
+            .and_then(|()| self.file.sync_data())
             .doing(|| format!("cannot sync the journal in `{}`", self.dir.display()))
     }
 }
@@ -246,6 +269,15 @@ mod tests {
         medium.file = File::open("/dev/null").unwrap();
         let (mut ledger, ..) = Ledger::open(medium, &JobId::random()).unwrap();
         assert!(ledger.append(&[Step::Planned.into()]).is_err());
+    }
+
+    #[test]
+    fn a_commit_syncs_the_files_of_large_pages() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut medium = SledMedium::open(dir.path()).unwrap();
+        medium.sync_data().unwrap();
+        std::os::unix::fs::symlink("/dev/null", dir.path().join("blobs/7")).unwrap();
+        assert!(medium.sync_data().is_err());
     }
 
     #[test]
