@@ -152,6 +152,13 @@ impl FileMedium {
     }
 }
 
+impl Drop for FileMedium {
+    fn drop(&mut self) {
+        // A child process that is just starting shares the file, so closing it may not release the lock.
+        let _ = self.file.unlock();
+    }
+}
+
 impl Medium for FileMedium {
     fn load(&mut self, take: &mut Take<'_>) -> Result<()> {
         self.begin()?;

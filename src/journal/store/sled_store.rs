@@ -196,9 +196,10 @@ impl SledMedium {
         for _ in 0..CLOSING_TRIES {
             match self.file.try_lock() {
                 Err(TryLockError::WouldBlock) => thread::sleep(CLOSING_PAUSE),
-                _ => return,
+                _ => break,
             }
         }
+        let _ = self.file.unlock();
     }
 }
 
