@@ -142,7 +142,6 @@ impl Policy {
             policy: self,
             doing,
             delays,
-            jitter: fastrand::Rng::with_seed(self.seed),
             count: 0,
             began: Instant::now(),
         }
@@ -169,7 +168,6 @@ pub struct Tries<'a> {
     policy: &'a Policy,
     doing: &'a str,
     delays: backoff::ExponentialBackoff,
-    jitter: fastrand::Rng,
     count: u32,
     began: Instant,
 }
@@ -197,7 +195,6 @@ impl Tries<'_> {
         }
         // Shortens the last delay, so that the last attempt happens when the time is up and not earlier.
         let delay = self.delay(after).min(left);
-        self.policy.progress.retries.fetch_add(1, Ordering::Relaxed);
         (self.policy.observer)(&Waiting {
             doing: self.doing,
             error: &error,
@@ -210,12 +207,17 @@ impl Tries<'_> {
         }
     }
 
+    /// Counts a retry and returns its delay.
     fn delay(&mut self, server_asks: Option<Duration>) -> Duration {
         let ceiling = self
             .delays
             .next_backoff()
             .unwrap_or(self.policy.longest_delay);
-        let jittered = ceiling.mul_f64(self.jitter.f64());
+        // Each retry of the run has its own draw, so that workers that fail together do not return together.
+        let number = self.policy.progress.retries.fetch_add(1, Ordering::Relaxed);
+        let mut jitter =
+            fastrand::Rng::with_seed(self.policy.seed ^ fastrand::Rng::with_seed(number).u64(..));
+        let jittered = ceiling.mul_f64(jitter.f64());
         server_asks.map_or(jittered, |asked| asked.min(LONGEST_ASKED).max(jittered))
     }
 }
@@ -345,10 +347,15 @@ mod tests {
             ..Policy::default()
         };
         let delays = |count: usize| -> Vec<Duration> {
+            let policy = Policy {
+                progress: Progress::default(),
+                ..policy.clone()
+            };
             let mut tries = policy.tries("x");
             (0..count).map(|_| tries.delay(None)).collect()
         };
         assert_eq!(delays(12), delays(12));
+        assert_ne!(policy.tries("x").delay(None), policy.tries("x").delay(None));
         for (index, delay) in delays(12).iter().enumerate() {
             assert!(
                 *delay <= Duration::from_millis(250 << index).min(Duration::from_secs(30)),
