@@ -6,6 +6,7 @@
 pub(super) mod address;
 mod client;
 mod conditions;
+mod download;
 mod listing;
 pub(super) mod meaning;
 mod profile;
@@ -17,6 +18,7 @@ mod settings;
 mod transport;
 
 use std::collections::HashSet;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -29,6 +31,7 @@ use object_store::{GetOptions, GetResult, ObjectStore, ObjectStoreExt as _, PutP
 
 use self::address::Address;
 use self::client::Client;
+use self::download::Wanted;
 use self::meaning::{Action, found};
 use self::reply::Reply;
 use self::requests::Requests;
@@ -138,9 +141,40 @@ impl Remote {
     }
 
     fn range(&self, key: &str, from: u64, to: u64) -> Result<Bytes> {
-        self.look(key, move |store, location| async move {
-            store.get_range(&location, from..to).await
-        })
+        self.download(key, Some(from..to), u64::MAX)
+            .map(Bytes::from)
+    }
+
+    /// Bytes of one version of an object that is at most `limit` long. After a broken connection, the download continues
+    /// at its offset.
+    fn download(&self, key: &str, range: Option<Range<u64>>, limit: u64) -> Result<Vec<u8>> {
+        let attempt = |range, may_continue| {
+            let wanted = Wanted {
+                range,
+                limit,
+                may_continue,
+            };
+            self.look(key, move |store, location| {
+                let wanted = wanted.clone();
+                async move { download::attempt(&*store, &location, wanted).await }
+            })
+        };
+        let mut all = attempt(range.clone(), true)?;
+        while !all.rest.is_empty() {
+            match attempt(Some(all.rest.clone()), true) {
+                Ok(more) if (&more.tag, more.length) == (&all.tag, all.length) => {
+                    all.bytes.extend(more.bytes);
+                    all.rest = more.rest;
+                }
+                Err(error) if error.kind() != Kind::Failed => return Err(error),
+                // The object was replaced, perhaps by one that ends before the offset.
+                _ => all = attempt(range.clone(), false)?,
+            }
+        }
+        if all.length > limit {
+            return Err(too_long(&self.path(key), all.length));
+        }
+        Ok(all.bytes)
     }
 
     /// Asks the store once; the answer holds for all clones.
@@ -257,17 +291,9 @@ impl Storage for Remote {
         }))
     }
 
-    /// One request, because a small object may be replaced at any time.
+    /// Does not ask for the length first, because a small object may be replaced at any time.
     fn read_whole(&self, key: &str, limit: u64) -> Result<Vec<u8>> {
-        let read = self.look(key, move |store, location| async move {
-            let found = store.get(&location).await?;
-            match found.meta.size {
-                length if length > limit => Ok(Err(length)),
-                _ => found.bytes().await.map(Ok),
-            }
-        })?;
-        let bytes = read.map_err(|length| too_long(&self.path(key), length))?;
-        Ok(bytes.into())
+        self.download(key, None, limit)
     }
 
     fn exists(&self, key: &str) -> Result<bool> {

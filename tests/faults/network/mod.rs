@@ -4,6 +4,7 @@
 mod answers;
 mod away;
 mod calls;
+mod downloads;
 mod elsewhere;
 mod ends;
 mod grpc;
@@ -13,6 +14,7 @@ mod loading;
 mod middleman;
 mod passing;
 mod refused;
+mod relay;
 mod slow;
 mod sweep;
 mod transient;

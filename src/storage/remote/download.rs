@@ -1,0 +1,67 @@
+//! One attempt to download bytes of an object. If the connection breaks, what has arrived is kept.
+
+use std::ops::Range;
+
+use futures_util::StreamExt as _;
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectStore, Result};
+
+/// A broken attempt with fewer bytes is a failure, so that it is repeated after a delay and not forever.
+const WORTH_KEEPING: usize = 16 << 10;
+/// Memory beyond this is taken only for bytes that have arrived.
+const TAKEN_AT_ONCE: u64 = 16 << 20;
+
+pub(super) struct Download {
+    pub bytes: Vec<u8>,
+    /// What is left to download.
+    pub rest: Range<u64>,
+    /// The length of the whole object.
+    pub length: u64,
+    pub tag: Option<String>,
+}
+
+/// What to download.
+#[derive(Clone)]
+pub(super) struct Wanted {
+    /// `None` for the whole object.
+    pub range: Option<Range<u64>>,
+    /// Nothing of a longer object is downloaded.
+    pub limit: u64,
+    /// False if a broken attempt is a failure, however far it got.
+    pub may_continue: bool,
+}
+
+pub(super) async fn attempt(
+    store: &dyn ObjectStore,
+    location: &Path,
+    wanted: Wanted,
+) -> Result<Download> {
+    let options = GetOptions::new().with_range(wanted.range);
+    let found = store.get_opts(location, options).await?;
+    let Range { start, end } = found.range;
+    let mut download = Download {
+        bytes: Vec::new(),
+        rest: end..end,
+        length: found.meta.size,
+        tag: found.meta.e_tag.clone(),
+    };
+    if download.length > wanted.limit {
+        return Ok(download);
+    }
+    download
+        .bytes
+        .reserve_exact(end.saturating_sub(start).min(TAKEN_AT_ONCE) as usize);
+    let may_continue = wanted.may_continue && download.tag.is_some();
+    let mut pieces = found.into_stream();
+    while let Some(piece) = pieces.next().await {
+        match piece {
+            Ok(piece) => download.bytes.extend_from_slice(&piece),
+            Err(_) if may_continue && download.bytes.len() >= WORTH_KEEPING => {
+                download.rest.start = start.saturating_add(download.bytes.len() as u64);
+                break;
+            }
+            Err(cause) => return Err(cause),
+        }
+    }
+    Ok(download)
+}
