@@ -165,6 +165,7 @@ impl Grpc {
         let call = Call {
             http,
             line,
+            patience: self.line(method).patience,
             url: format!("{}{}", self.address, method.path()),
             key,
             limit: self.limit,

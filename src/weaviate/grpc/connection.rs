@@ -16,7 +16,7 @@ use crate::weaviate::http::connection::Connection;
 pub(super) struct SharedConnection {
     connection: Connection,
     address: String,
-    patience: Duration,
+    pub patience: Duration,
     /// The local socket to connect to instead, for a tunnel through a proxy.
     socket: Option<PathBuf>,
     current: Mutex<Current>,
@@ -36,7 +36,7 @@ impl SharedConnection {
         patience: Duration,
         socket: Option<&Path>,
     ) -> Result<Self> {
-        let http = connection.http2(address, patience, socket)?;
+        let http = connection.http2(address, socket)?;
         Ok(SharedConnection {
             socket: socket.map(Path::to_owned),
             connection: connection.clone(),
@@ -60,10 +60,7 @@ impl SharedConnection {
         }
         // The same settings worked before. If they fail now, for example because a certificate file was removed, the
         // old connection is kept.
-        if let Ok(http) =
-            self.connection
-                .http2(&self.address, self.patience, self.socket.as_deref())
-        {
+        if let Ok(http) = self.connection.http2(&self.address, self.socket.as_deref()) {
             *current = Current {
                 http,
                 number: number + 1,

@@ -1,24 +1,21 @@
 //! One gRPC call over HTTP/2: sends a message, and receives a message and a status.
 
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bytes::{BufMut, Bytes, BytesMut};
-use futures_util::stream;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER, TE};
-use http_body_util::BodyExt;
-use reqwest::{Body, StatusCode};
+use reqwest::StatusCode;
 use tonic::{Code, Status};
 
 use crate::pipe::{Buffer, Buffers};
 use crate::weaviate::http::text::innermost;
 use crate::weaviate::http::tls::TlsProblem;
+use crate::weaviate::http::transfer::{Lost, Transfer};
 
 /// The bytes before each message: a compression flag and the length.
 const PREFIX: usize = 5;
-
-/// Messages up to this size are sent in one piece with their prefix. The HTTP client can then repeat the request if
-/// the connection was being closed. Larger messages are not copied for this purpose.
-const ONE_PIECE: usize = 64 << 10;
 
 /// The memory for a reply that announces more than this grows while the data arrives.
 const TAKEN_AT_ONCE: usize = 16 << 20;
@@ -29,6 +26,8 @@ pub(super) struct Call {
     pub http: reqwest::Client,
     /// The number of the connection that it uses.
     pub line: u64,
+    /// The longest time in which no byte moves.
+    pub patience: Duration,
     pub url: String,
     pub key: Option<String>,
     /// The maximum size of the reply, in bytes.
@@ -51,8 +50,11 @@ impl Call {
             value.set_sensitive(true);
             request = request.header(AUTHORIZATION, value);
         }
-        let response = request.body(framed(message)).send().await.map_err(lost)?;
-        let response: http::Response<Body> = response.into();
+        let mut transfer = Transfer::new(self.patience);
+        let response = transfer
+            .send(request, &framed(message))
+            .await
+            .map_err(lost)?;
         let (head, mut body) = response.into_parts();
         // A refusal has no message; its status is in the headers.
         if let Some(refusal) = status_in(&head.headers).filter(|status| status.code() != Code::Ok) {
@@ -63,8 +65,8 @@ impl Call {
         }
         let mut reply = Reply::new(self.limit, &self.buffers);
         let mut trailers = HeaderMap::new();
-        while let Some(frame) = body.frame().await {
-            match frame.map_err(lost)?.into_data() {
+        while let Some(frame) = transfer.receive(&mut body).await.map_err(lost)? {
+            match frame.into_data() {
                 Ok(data) => reply.add(&data)?,
                 Err(frame) => trailers.extend(frame.into_trailers().unwrap_or_default()),
             }
@@ -77,16 +79,11 @@ impl Call {
     }
 }
 
-fn framed(message: Bytes) -> Body {
-    let mut prefix = BytesMut::with_capacity(PREFIX + ONE_PIECE.min(message.len()));
+fn framed(message: Bytes) -> [Bytes; 2] {
+    let mut prefix = BytesMut::with_capacity(PREFIX);
     prefix.put_u8(0);
     prefix.put_u32(message.len() as u32);
-    if message.len() <= ONE_PIECE {
-        prefix.put(message);
-        return prefix.freeze().into();
-    }
-    let pieces = [prefix.freeze(), message].map(Ok::<_, std::convert::Infallible>);
-    Body::wrap_stream(stream::iter(pieces))
+    [prefix.freeze(), message]
 }
 
 /// The status in headers or trailers. Details that cannot be decoded are removed, because tonic would panic on them.
@@ -141,7 +138,11 @@ pub(in crate::weaviate) fn answer_of_proxy(status: u16) -> Status {
 }
 
 /// Connection errors are transient, except for a refusal by TLS.
-fn lost(cause: reqwest::Error) -> Status {
+fn lost(why: Lost) -> Status {
+    let cause = match why {
+        Lost::Silent => return Status::deadline_exceeded("timed out"),
+        Lost::Failed(cause) => cause,
+    };
     match (cause.is_timeout(), cause.is_connect()) {
         (true, true) => return Status::unavailable("timed out"),
         (true, false) => return Status::deadline_exceeded("timed out"),
@@ -275,11 +276,10 @@ mod tests {
         );
     }
 
-    #[tokio::test]
-    async fn a_message_is_sent_after_its_prefix_in_one_piece_or_two() {
-        for length in [0, 7, ONE_PIECE, ONE_PIECE + 1] {
-            let sent = framed(vec![7; length].into()).collect().await.unwrap();
-            let sent = sent.to_bytes();
+    #[test]
+    fn a_message_is_sent_after_its_prefix() {
+        for length in [0, 7, 70_000] {
+            let sent = framed(vec![7; length].into()).concat();
             assert_eq!(sent[0], 0);
             assert_eq!(sent[1..5], (length as u32).to_be_bytes());
             assert_eq!(sent[5..], vec![7; length]);

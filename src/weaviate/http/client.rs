@@ -21,6 +21,7 @@ use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
 use crate::weaviate::http::proxy::Proxy;
 use crate::weaviate::http::reply::{Reply, SMALL_REPLY, parse_http_date, parse_retry_after};
+use crate::weaviate::http::transfer::Transfer;
 use crate::weaviate::replicas::options::Replicas;
 use crate::weaviate::replicas::state::ReplicatedCollections;
 
@@ -118,8 +119,8 @@ impl Client {
         Ok(Client {
             base: connection.base()?,
             role,
-            reads: Mutex::new(connection.http(connection.read_timeout)?),
-            writes: connection.http(connection.write_timeout)?,
+            reads: Mutex::new(connection.http()?),
+            writes: connection.http()?,
             proxy: Proxy::on_the_way_to(&connection.url)?.map(|proxy| proxy.name()),
             key: Mutex::new(connection.api_key.clone()),
             grpc: OnceLock::new(),
@@ -210,7 +211,7 @@ impl Client {
 
     /// Makes later reads use new connections, which a balancer may lead to another node.
     pub(crate) fn reconnect(&self) -> Result<()> {
-        *self.reads.lock() = self.connection.http(self.connection.read_timeout)?;
+        *self.reads.lock() = self.connection.http()?;
         self.grpc.get().inspect(|grpc| grpc.reconnect());
         Ok(())
     }
@@ -377,26 +378,35 @@ impl Client {
         body: Option<Bytes>,
         patience: Patience,
     ) -> Result<Reply> {
-        let http = if patience == Patience::Read {
-            self.reads.lock().clone()
+        let (http, silence) = if patience == Patience::Write {
+            (self.writes.clone(), self.connection.write_timeout)
         } else {
-            self.writes.clone()
+            (self.reads.lock().clone(), self.connection.read_timeout)
         };
         let url = format!("{}/v1/{path}", self.address());
         let mut request = http.request(method.clone(), url);
         if let Some(key) = self.key.lock().as_ref() {
             request = request.bearer_auth(key.expose_secret());
         }
-        if let Some(body) = body {
-            request = request
-                .header(header::CONTENT_TYPE, "application/json")
-                .body(body);
+        if body.is_some() {
+            request = request.header(header::CONTENT_TYPE, "application/json");
         }
-        let response = request.send().await.map_err(|cause| self.no_reply(cause))?;
-        self.read(response, longest_reply(path)).await
+        let mut transfer = Transfer::new(silence);
+        // On the heap, because every call of the server has this future within its own.
+        Box::pin(async move {
+            let response = transfer.send(request, body.as_slice()).await;
+            let response = response.map_err(|why| self.lost(why))?;
+            self.read(transfer, response, longest_reply(path)).await
+        })
+        .await
     }
 
-    async fn read(&self, mut response: reqwest::Response, longest: usize) -> Result<Reply> {
+    async fn read(
+        &self,
+        mut transfer: Transfer,
+        mut response: http::Response<reqwest::Body>,
+        longest: usize,
+    ) -> Result<Reply> {
         let text = |name| {
             response
                 .headers()
@@ -411,11 +421,12 @@ impl Client {
         }
         let status = response.status();
         let mut body = BytesMut::new();
-        while let Some(chunk) = response
-            .chunk()
+        while let Some(frame) = transfer
+            .receive(response.body_mut())
             .await
-            .map_err(|cause| self.no_reply(cause))?
+            .map_err(|why| self.lost(why))?
         {
+            let chunk = frame.into_data().unwrap_or_default();
             if !status.is_success() && body.len() >= REFUSAL_LIMIT {
                 break;
             }

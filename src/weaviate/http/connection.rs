@@ -136,11 +136,10 @@ impl Connection {
         }
     }
 
-    /// An HTTP client with the certificates and headers of this connection. `patience` is the longest time without
-    /// data.
-    pub(in crate::weaviate) fn http(&self, patience: Duration) -> Result<reqwest::Client> {
+    /// An HTTP client with the certificates and headers of this connection.
+    pub(in crate::weaviate) fn http(&self) -> Result<reqwest::Client> {
         // The server closes idle connections after 10 s.
-        let builder = self.builder(&self.url, patience, &[b"h2", b"http/1.1"])?;
+        let builder = self.builder(&self.url, &[b"h2", b"http/1.1"])?;
         self.build(builder.pool_idle_timeout(Duration::from_secs(8)))
     }
 
@@ -149,11 +148,10 @@ impl Connection {
     pub(in crate::weaviate) fn http2(
         &self,
         url: &str,
-        patience: Duration,
         socket: Option<&Path>,
     ) -> Result<reqwest::Client> {
         let mut builder = self
-            .builder(url, patience, &[b"h2"])?
+            .builder(url, &[b"h2"])?
             .http2_prior_knowledge()
             .http2_initial_stream_window_size(STREAM_WINDOW)
             .http2_initial_connection_window_size(CONNECTION_WINDOW);
@@ -169,19 +167,13 @@ impl Connection {
         })
     }
 
-    fn builder(
-        &self,
-        url: &str,
-        patience: Duration,
-        protocols: &[&[u8]],
-    ) -> Result<reqwest::ClientBuilder> {
+    fn builder(&self, url: &str, protocols: &[&[u8]]) -> Result<reqwest::ClientBuilder> {
         // Installing the provider a second time fails and changes nothing.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder = reqwest::Client::builder()
             .default_headers(self.header_map()?)
             .user_agent(concat!("elysiactl/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(self.connect_timeout)
-            .read_timeout(patience)
             .tcp_nodelay(true)
             // A redirect could send the key to another host.
             .redirect(reqwest::redirect::Policy::none())
@@ -288,7 +280,7 @@ mod tests {
             ca_cert: Some(file.path().to_owned()),
             ..Connection::to("https://h")
         };
-        let error = connection.http(Duration::from_secs(1)).unwrap_err();
+        let error = connection.http().unwrap_err();
         assert_eq!(error.kind(), Kind::Usage);
         assert!(error.message().ends_with("holds no certificate"), "{error}");
     }

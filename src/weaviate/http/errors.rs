@@ -9,7 +9,11 @@ use crate::weaviate::http::read_only::is_read_only;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::http::text::innermost;
 use crate::weaviate::http::tls::TlsProblem;
+use crate::weaviate::http::transfer::Lost;
 use crate::weaviate::http::web_page::describe as describe_page;
+
+const LOST: &str = "lost the connection to";
+const TIMED_OUT: Reaction = Reaction::TimedOut { after: None };
 
 impl Client {
     pub(in crate::weaviate) fn judge(&self, reply: Reply) -> Result<Reply> {
@@ -123,7 +127,14 @@ impl Client {
         }
     }
 
-    pub(crate) fn no_reply(&self, cause: reqwest::Error) -> Error {
+    pub(super) fn lost(&self, why: Lost) -> Error {
+        match why {
+            Lost::Silent => self.unreachable(LOST, "timed out").with_reaction(TIMED_OUT),
+            Lost::Failed(cause) => self.no_reply(cause),
+        }
+    }
+
+    fn no_reply(&self, cause: reqwest::Error) -> Error {
         let why = innermost(&cause);
         if let Some(trouble) = TlsProblem::of(&why) {
             let message = format!(
@@ -147,16 +158,19 @@ impl Client {
         let what = if cause.is_connect() {
             "cannot reach Weaviate at"
         } else {
-            "lost the connection to"
+            LOST
         };
+        match (cause.is_timeout(), cause.is_connect()) {
+            (true, true) => self.unreachable(what, "timed out"),
+            (true, false) => self.lost(Lost::Silent),
+            (false, _) => self.unreachable(what, &why),
+        }
+    }
+
+    fn unreachable(&self, what: &str, why: &str) -> Error {
         let way = self.proxy.as_ref().map(|proxy| format!(" through {proxy}"));
         let way = way.unwrap_or_default();
-        let message = |why: &str| format!("{what} {}{way}: {why}", self.address());
-        let error = match (cause.is_timeout(), cause.is_connect()) {
-            (true, true) => Error::transient(message("timed out")),
-            (true, false) => Error::timed_out(message("timed out")),
-            (false, _) => Error::transient(message(&why)),
-        };
+        let error = Error::transient(format!("{what} {}{way}: {why}", self.address()));
         let hint = match &self.proxy {
             None => "start the server or check --url, then resume",
             Some(_) => "check the proxy, or add the server's host to `NO_PROXY`, then resume",

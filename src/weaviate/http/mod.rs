@@ -9,5 +9,6 @@ pub(in crate::weaviate) mod reply;
 pub(super) mod secret;
 pub(super) mod text;
 pub(in crate::weaviate) mod tls;
+pub(super) mod transfer;
 pub(super) mod trust;
 pub(crate) mod web_page;

@@ -20,4 +20,5 @@ mod sweep;
 mod transient;
 mod tunnel;
 mod unreadable;
+mod uploads;
 mod without_graphql;

@@ -1,0 +1,106 @@
+//! Moves the bytes of one request and its reply, for REST and gRPC.
+//!
+//! A time-out means that no byte has moved in either direction. The time-out of the HTTP client would count the whole
+//! upload.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body::{Frame, SizeHint};
+use http_body_util::BodyExt as _;
+use reqwest::{Body, RequestBuilder};
+use tokio::time::{Instant, timeout};
+
+use crate::sync::Mutex;
+
+/// A body is sent in pieces of this size. If it is a single one, the HTTP client can repeat the request on a connection
+/// that was being closed.
+const PIECE: usize = 64 << 10;
+
+/// Why a reply is missing or incomplete.
+pub(in crate::weaviate) enum Lost {
+    /// No byte has moved for too long.
+    Silent,
+    Failed(reqwest::Error),
+}
+
+pub(in crate::weaviate) struct Transfer {
+    patience: Duration,
+}
+
+impl Transfer {
+    /// `patience` is the longest time in which no byte moves.
+    pub fn new(patience: Duration) -> Self {
+        Transfer { patience }
+    }
+
+    /// Sends a request whose body consists of `parts`, and returns when the head of the reply has arrived.
+    pub async fn send(
+        &mut self,
+        request: RequestBuilder,
+        parts: &[Bytes],
+    ) -> Result<http::Response<Body>, Lost> {
+        let moved = Arc::new(Mutex::new(Instant::now()));
+        let length: usize = parts.iter().map(Bytes::len).sum();
+        let request = match parts {
+            [] => request,
+            _ if length <= PIECE => request.body(parts.concat()),
+            _ => request.body(Body::wrap(Upload {
+                parts: parts.iter().cloned().collect(),
+                moved: moved.clone(),
+            })),
+        };
+        let mut reply = pin!(request.send());
+        loop {
+            let left = self.patience.saturating_sub(moved.lock().elapsed());
+            match timeout(left, &mut reply).await {
+                Ok(reply) => return reply.map(Into::into).map_err(Lost::Failed),
+                Err(_) if left.is_zero() => return Err(Lost::Silent),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// The next piece of the reply; `None` at its end.
+    pub async fn receive(&mut self, body: &mut Body) -> Result<Option<Frame<Bytes>>, Lost> {
+        let frame = timeout(self.patience, body.frame()).await;
+        let frame = frame.map_err(|_| Lost::Silent)?.transpose();
+        frame.map_err(Lost::Failed)
+    }
+}
+
+/// A body that records when the connection last took a piece of it.
+struct Upload {
+    parts: VecDeque<Bytes>,
+    moved: Arc<Mutex<Instant>>,
+}
+
+impl http_body::Body for Upload {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        *self.moved.lock() = Instant::now();
+        let piece = match self.parts.front_mut() {
+            Some(part) if part.len() > PIECE => Some(part.split_to(PIECE)),
+            _ => self.parts.pop_front(),
+        };
+        Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.parts.iter().map(|part| part.len() as u64).sum())
+    }
+}
