@@ -1,13 +1,16 @@
 //! The maximum number of objects in one request, learned from time-outs.
 //!
-//! Two time-outs of the same request halve the maximum. It doubles again only after requests so quick that one of
+//! Two time-outs of the same request halve the maximum. It doubles again soon after requests so quick that one of
 //! twice the size would take at most half of the time after which requests were cut off. So a slow server keeps
 //! getting small requests, and a server that was only unavailable for a while gets large ones again.
+//! A connection may also break at any moment by chance, so a long series of successes doubles the maximum, too.
 
 use std::time::Duration;
 
 /// The number of time-outs after which a request is halved.
 const TIME_OUTS: u32 = 2;
+/// So many successes of any speed count like one quick request.
+const SERIES: u32 = 16;
 /// The maximum never grows beyond this number of objects.
 const LARGEST: usize = 10_000;
 
@@ -20,6 +23,8 @@ pub struct Portion {
     /// The number of quick requests in a row, and how many are needed before larger ones are tried.
     quick: u32,
     needed: u32,
+    /// The number of successes since the maximum last changed.
+    successes: u32,
     /// True if the current maximum is a trial of larger requests.
     is_trial: bool,
 }
@@ -60,7 +65,7 @@ impl Portion {
         if std::mem::take(&mut self.is_trial) {
             self.needed = self.needed.max(1).saturating_mul(8);
         }
-        self.quick = 0;
+        (self.quick, self.successes) = (0, 0);
         self.most = Some(self.most().min(objects / 2).max(1));
         self.cut_after = Some(self.cut_after.map_or(took, |before| before.min(took)));
     }
@@ -73,14 +78,18 @@ impl Portion {
         if objects < most {
             return;
         }
+        self.successes += 1;
+        if self.successes == SERIES && std::mem::take(&mut self.is_trial) {
+            self.needed = 0;
+        }
         // Twice as many objects take about twice as long.
         self.quick = match took.saturating_mul(4) <= cut_after {
             true => self.quick + 1,
             false => 0,
         };
-        if self.quick >= self.needed.max(1) {
+        if self.quick.max(self.successes / SERIES) >= self.needed.max(1) {
             self.most = most.checked_mul(2).filter(|more| *more < LARGEST);
-            (self.quick, self.is_trial) = (0, true);
+            (self.quick, self.successes, self.is_trial) = (0, 0, true);
         }
     }
 }
@@ -134,6 +143,14 @@ mod tests {
             portion.went_well(usize::MAX, Duration::ZERO);
         }
         assert!(!portion.is_below(LARGEST));
+    }
+
+    #[test]
+    fn requests_grow_again_after_a_connection_that_broke_at_once() {
+        let mut portion = Portion::default();
+        portion.halve(90, Duration::ZERO);
+        (0..SERIES).for_each(|_| portion.went_well(45, CUT));
+        assert_eq!(portion.most(), 90);
     }
 
     #[test]

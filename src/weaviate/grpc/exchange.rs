@@ -141,6 +141,7 @@ pub(in crate::weaviate) fn answer_of_proxy(status: u16) -> Status {
 fn lost(why: Lost) -> Status {
     let cause = match why {
         Lost::Silent => return Status::deadline_exceeded("timed out"),
+        Lost::Cut(cause) => return Status::deadline_exceeded(innermost(&cause)),
         Lost::Failed(cause) => cause,
     };
     match (cause.is_timeout(), cause.is_connect()) {

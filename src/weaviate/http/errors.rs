@@ -130,6 +130,9 @@ impl Client {
     pub(super) fn lost(&self, why: Lost) -> Error {
         match why {
             Lost::Silent => self.unreachable(LOST, "timed out").with_reaction(TIMED_OUT),
+            Lost::Cut(cause) => self
+                .unreachable(LOST, &innermost(&cause))
+                .with_reaction(TIMED_OUT),
             Lost::Failed(cause) => self.no_reply(cause),
         }
     }

@@ -17,26 +17,35 @@ use reqwest::{Body, RequestBuilder};
 use tokio::time::{Instant, timeout};
 
 use crate::sync::Mutex;
+use crate::weaviate::http::text::innermost;
+use crate::weaviate::http::tls::TlsProblem;
 
 /// A body is sent in pieces of this size. If it is a single one, the HTTP client can repeat the request on a connection
 /// that was being closed.
 const PIECE: usize = 64 << 10;
 
+/// If a connection breaks under a smaller transfer, its size is not the cause.
+const LARGE: usize = 32 << 10;
+
 /// Why a reply is missing or incomplete.
 pub(in crate::weaviate) enum Lost {
     /// No byte has moved for too long.
     Silent,
+    /// The connection broke under a large transfer. A smaller one may pass.
+    Cut(reqwest::Error),
     Failed(reqwest::Error),
 }
 
 pub(in crate::weaviate) struct Transfer {
     patience: Duration,
+    /// The size of the request and of the reply so far.
+    bytes: usize,
 }
 
 impl Transfer {
     /// `patience` is the longest time in which no byte moves.
     pub fn new(patience: Duration) -> Self {
-        Transfer { patience }
+        Transfer { patience, bytes: 0 }
     }
 
     /// Sends a request whose body consists of `parts`, and returns when the head of the reply has arrived.
@@ -47,6 +56,7 @@ impl Transfer {
     ) -> Result<http::Response<Body>, Lost> {
         let moved = Arc::new(Mutex::new(Instant::now()));
         let length: usize = parts.iter().map(Bytes::len).sum();
+        self.bytes = length;
         let request = match parts {
             [] => request,
             _ if length <= PIECE => request.body(parts.concat()),
@@ -59,7 +69,7 @@ impl Transfer {
         loop {
             let left = self.patience.saturating_sub(moved.lock().elapsed());
             match timeout(left, &mut reply).await {
-                Ok(reply) => return reply.map(Into::into).map_err(Lost::Failed),
+                Ok(reply) => return reply.map(Into::into).map_err(|cause| self.lost(cause)),
                 Err(_) if left.is_zero() => return Err(Lost::Silent),
                 Err(_) => {}
             }
@@ -70,7 +80,23 @@ impl Transfer {
     pub async fn receive(&mut self, body: &mut Body) -> Result<Option<Frame<Bytes>>, Lost> {
         let frame = timeout(self.patience, body.frame()).await;
         let frame = frame.map_err(|_| Lost::Silent)?.transpose();
-        frame.map_err(Lost::Failed)
+        let frame = frame.map_err(|cause| self.lost(cause))?;
+        self.bytes += frame
+            .as_ref()
+            .and_then(Frame::data_ref)
+            .map_or(0, Bytes::len);
+        Ok(frame)
+    }
+
+    fn lost(&self, cause: reqwest::Error) -> Lost {
+        let is_refused = cause.is_connect()
+            || cause.is_builder()
+            || TlsProblem::of(&innermost(&cause)).is_some();
+        if self.bytes >= LARGE && !is_refused {
+            Lost::Cut(cause)
+        } else {
+            Lost::Failed(cause)
+        }
     }
 }
 

@@ -31,7 +31,7 @@ use crate::weaviate::index::mender::Mender;
 use crate::weaviate::wire::protobuf::Add;
 use crate::weaviate::write::outcomes::{Outcome, common_failure, of_grpc, of_rest, postponed};
 use crate::weaviate::write::request::{Language, Request, RequestWriter, Requirements};
-use batch::{Only, applied};
+use batch::{DISPLACEMENTS, Only, applied};
 use first::First;
 use grpc_probe::GrpcTarget;
 use repeat::Repeats;
@@ -144,6 +144,9 @@ impl CollectionSink {
             };
             if error.is_time_out() && batch.time_outs.count() {
                 self.portion().halve(range.len(), began.elapsed());
+                if range.len() > 1 {
+                    batch.displacements = DISPLACEMENTS;
+                }
             }
             let is_suspicious = batch.suspicion.grows_certain(&error);
             match error.reaction() {
@@ -252,6 +255,9 @@ impl CollectionSink {
             };
         }
         let outcomes = outcomes?;
+        if !displaced.is_empty() {
+            batch.displacements = DISPLACEMENTS;
+        }
         if let Some(reason) = common_failure(&outcomes) {
             let refused = Error::new(self.client.role().refused(), reason);
             return Err(refused.with_reaction(Reaction::Split));

@@ -4,6 +4,7 @@
 mod answers;
 mod away;
 mod calls;
+mod cuts;
 mod downloads;
 mod elsewhere;
 mod ends;

@@ -11,6 +11,9 @@ use crate::sync::Mutex;
 use crate::weaviate::write::outcomes::Outcome;
 use crate::weaviate::write::request::Request;
 
+/// How many displacements of one size may be in vain in a row.
+pub(super) const DISPLACEMENTS: u8 = 2;
+
 /// A request that is being built.
 pub struct Batch {
     pub(super) lane: LaneId,
@@ -56,7 +59,7 @@ impl Batch {
             is_repeated: false,
             doubted: Arc::default(),
             refused: BTreeSet::new(),
-            displacements: 2,
+            displacements: DISPLACEMENTS,
             mended: 0,
         }
     }

@@ -1,0 +1,33 @@
+//! A link that never carries a request of the usual size.
+
+use elysiactl::weaviate::Transport;
+use support::Fixture;
+
+use crate::network::relay::Relay;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pages_and_batches_shrink_until_they_pass_between_two_cuts() {
+    for transport in [Transport::Rest, Transport::Grpc] {
+        let mut fixture = Fixture::empty().transport(transport).start().await;
+        fixture.store().fill("Article", 120, 512, 1);
+        fixture.batch_size = 120;
+        let archive = fixture.archive().await;
+        let rest = Relay::to(&fixture.sandbox.url(), 200_000).url;
+        fixture.grpc_url = Relay::to(&fixture.sandbox.grpc_url(), 200_000).url;
+
+        let mut request = fixture.backup_request();
+        request.connection.url.clone_from(&rest);
+        let saved = elysiactl::commands::backup(&fixture.session("cut"), &request)
+            .await
+            .unwrap();
+        assert_eq!((saved.exit_code, saved.tally.accepted), (0, 120));
+
+        let mut request = fixture.restore_request(&archive, "Copy");
+        request.connection.url = rest;
+        let back = elysiactl::commands::restore(&fixture.session("cut"), &request)
+            .await
+            .unwrap();
+        assert_eq!(back.exit_code, 0, "{back:?}");
+        fixture.assert_equal("Copy", &[], "between cuts");
+    }
+}
