@@ -22,6 +22,10 @@ const FIRST_PAGE: u32 = 1_000;
 const FIRST_LOOK: u32 = 32;
 /// The maximum growth from one page to the next. After a page that was too large, the factor is 2.
 const GROWTH: u32 = 8;
+/// A page should arrive within this time, because a lost connection loses all of it.
+const PAGE_TIME: Duration = Duration::from_secs(4);
+/// If a page of this size takes longer, a smaller one would hardly be quicker.
+const SMALL_PAGE_BYTES: usize = 128 << 10;
 
 /// Maximum bytes of all pages in memory together, for this run.
 pub(super) fn in_flight(tuning: &Tuning) -> usize {
@@ -49,6 +53,8 @@ pub(super) struct PageSize {
     pub is_settled: bool,
     /// The maximum learned from time-outs.
     portion: Portion,
+    /// The bytes that arrive within [`PAGE_TIME`]; `None` if the speed does not limit pages.
+    timely_bytes: Option<usize>,
 }
 
 impl PageSize {
@@ -80,13 +86,15 @@ impl PageSize {
             bytes_per_object: None,
             is_settled: false,
             portion: Portion::default(),
+            timely_bytes: None,
         }
     }
 
-    /// Starts with a small page to learn the size of objects, unless the user chose a batch size.
+    /// Starts with a small page to learn the size of objects and the speed, unless the user chose a batch size.
     pub fn with_first_look(mut self, tuning: &Tuning) -> Self {
         if tuning.batch_size.is_none() {
             self.objects = self.objects.min(FIRST_LOOK);
+            self.timely_bytes = Some(usize::MAX);
         }
         self
     }
@@ -112,6 +120,16 @@ impl PageSize {
     /// Records how long a page took.
     pub fn went_well(&mut self, page: &Page, took: Duration) {
         self.portion.went_well(page.objects_read(), took);
+        if let Some(timely) = &mut self.timely_bytes {
+            let measured = (page.bytes as f64 * PAGE_TIME.div_duration_f64(took)) as usize;
+            // The time of a small page is mostly latency, so a quick one proves no limit.
+            let is_quick = took < PAGE_TIME / 8;
+            *timely = if is_quick {
+                usize::MAX
+            } else {
+                measured.max(SMALL_PAGE_BYTES)
+            };
+        }
     }
 
     /// Adapts to the size of the objects in a page.
@@ -138,6 +156,8 @@ impl PageSize {
         // A page that shrank after an error grows back in steps.
         let wanted = fitting.max(floor).min(self.max_objects);
         self.objects = wanted.min(self.objects.saturating_mul(self.growth));
+        let timely = self.timely_bytes.unwrap_or(usize::MAX) / average.max(1);
+        self.objects = timely.min(self.objects as usize).max(1) as u32;
         // Pages that are requested ahead do not show how long they take, so none are while the size is limited by
         // time-outs.
         self.is_settled = self.objects == wanted && !self.is_bounded();
@@ -335,6 +355,17 @@ mod tests {
         };
         let size = PageSize::new(&chosen, (4, 4), 2_000, None).with_first_look(&chosen);
         assert_eq!(size.budget().objects, 500);
+    }
+
+    #[test]
+    fn pages_follow_the_speed_of_a_slow_link() {
+        let tuning = Tuning::default();
+        let mut size = PageSize::new(&tuning, (4, 4), 2_000, None).with_first_look(&tuning);
+        for (millis, objects) in [(1_000, 128), (60_000, 32), (1, 256)] {
+            size.went_well(&page(32, 32 << 12), Duration::from_millis(millis));
+            size.saw(&page(32, 32 << 12));
+            assert_eq!(size.budget().objects, objects);
+        }
     }
 
     #[test]
