@@ -191,7 +191,7 @@ impl Grpc {
 
     fn line(&self, method: Method) -> &SharedConnection {
         match method.patience() {
-            Patience::Read => &self.reads,
+            Patience::Read | Patience::Probe => &self.reads,
             Patience::Write => &self.writes,
         }
     }

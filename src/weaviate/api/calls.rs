@@ -305,7 +305,18 @@ impl Client {
         of: &PageRequest<'_>,
         with_vectors: bool,
     ) -> Result<Bytes> {
-        let reply = self.get(&of.path(with_vectors)).await?;
+        self.list_with(Patience::Read, of, with_vectors).await
+    }
+
+    pub(in crate::weaviate) async fn list_with(
+        &self,
+        patience: Patience,
+        of: &PageRequest<'_>,
+        with_vectors: bool,
+    ) -> Result<Bytes> {
+        let reply = self
+            .send(Method::GET, &of.path(with_vectors), None, patience)
+            .await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),
             StatusCode::NOT_FOUND => Err(Error::new(

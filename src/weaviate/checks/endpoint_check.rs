@@ -108,8 +108,9 @@ impl Client {
         let mut request = PageRequest { ..*request };
         let mut tries = 0;
         while tries < TRIES {
+            let mut sample = PageRequest { ..request };
             let (listed, found) = tokio::join!(
-                self.list_page(&request, false),
+                self.list_sample(&mut sample),
                 self.find(grpc, &request, Parts::Keys)
             );
             match listed.and_then(|listed| Ok((listed, found?))) {
@@ -120,7 +121,8 @@ impl Client {
                 }
                 shown => {
                     let (listed, found) = shown?;
-                    let (listed, found) = (times_listed(&listed), times_found(&found));
+                    let (listed, mut found) = (times_listed(&listed), times_found(&found));
+                    found.truncate(sample.limit as usize);
                     if is_alike(&listed, &found) {
                         return Ok(match listed.is_empty() {
                             true => Shown::Nothing,

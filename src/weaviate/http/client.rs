@@ -55,6 +55,8 @@ const LONGEST_REPLY: usize = 256 << 20;
 const LONGEST_PAGE: usize = 64 << 20;
 /// The maximum size of all other replies: definitions, counts, names.
 const LONGEST_WORD: usize = 32 << 20;
+/// The maximum size of a sample of several objects.
+pub(in crate::weaviate) const LONGEST_PROBE: usize = 256 << 10;
 /// The maximum size of a refusal. Only its text matters, which is at the start.
 const REFUSAL_LIMIT: usize = 64 << 10;
 
@@ -391,12 +393,17 @@ impl Client {
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
+        let longest = if patience == Patience::Probe {
+            LONGEST_PROBE
+        } else {
+            longest_reply(path)
+        };
         let mut transfer = Transfer::new(silence);
         // On the heap, because every call of the server has this future within its own.
         Box::pin(async move {
             let response = transfer.send(request, body.as_slice()).await;
             let response = response.map_err(|why| self.lost(why))?;
-            self.read(transfer, response, longest_reply(path)).await
+            self.read(transfer, response, longest).await
         })
         .await
     }

@@ -64,6 +64,8 @@ pub struct Connection {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::weaviate) enum Patience {
     Read,
+    /// Like `Read`, and a large reply is not waited for.
+    Probe,
     Write,
 }
 

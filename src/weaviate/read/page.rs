@@ -10,12 +10,13 @@ mod replicated;
 
 use std::fmt;
 
-use crate::error::Result;
+use crate::error::{Reaction, Result};
 use crate::model::{DataType, Definition, Key, PropertyType, TOO_DEEP};
 use crate::pipe::{Reject, Visit, Walk};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{Grpc, Method};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::http::client::{Client, LONGEST_PROBE};
+use crate::weaviate::http::connection::Patience;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::read_ahead::{Follow, ReadAhead};
 use crate::weaviate::read::search_page::{FoundPage, Parts, Scratch};
@@ -174,6 +175,29 @@ impl Client {
         let page = ListedPage::parse(body, request.tenant)?;
         self.saw_objects(page.len(), page.bytes());
         Ok(page)
+    }
+
+    /// The start of a page, without vectors. REST cannot leave out properties, so the limit of `request` is lowered until
+    /// the reply is small or has one object.
+    pub(in crate::weaviate) async fn list_sample(
+        &self,
+        request: &mut PageRequest<'_>,
+    ) -> Result<ListedPage> {
+        let fitting = LONGEST_PROBE / self.usual_object().max(1);
+        request.limit = request.limit.min(fitting as u32).max(1);
+        while request.limit > 1 {
+            match self.list_with(Patience::Probe, request, false).await {
+                Err(error) if error.reaction() == Reaction::TooLarge => {
+                    request.limit = request.limit.div_ceil(4)
+                }
+                body => {
+                    let page = ListedPage::parse(body?, request.tenant)?;
+                    self.saw_objects(page.len(), page.bytes());
+                    return Ok(page);
+                }
+            }
+        }
+        self.list_page(request, false).await
     }
 
     /// Reads objects again one by one if the page could not return them exactly. Objects that no longer exist are

@@ -14,6 +14,7 @@ mod lives;
 mod loading;
 mod middleman;
 mod passing;
+mod probes;
 mod refused;
 mod relay;
 mod slow;
