@@ -1,18 +1,23 @@
-//! The HTTP/2 connection that all calls share, and its replacement after a failure.
+//! The HTTP/2 connections that all calls share, and their replacement after a failure.
+//!
+//! A lost packet slows down its whole connection, so calls that run at the same time are spread over several.
 //!
 //! A connection can break without any signal, for example if a router drops it or a machine is moved. The only
 //! symptom is a missing reply, and HTTP/2 would send all later calls over the same broken connection. So after a call
 //! that timed out, the next one uses a new connection. Calls in progress keep the old one.
 
 use std::path::{Path, PathBuf};
-use std::sync::MutexGuard;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use crate::error::Result;
 use crate::sync::Mutex;
 use crate::weaviate::http::connection::Connection;
 
-/// The target, the settings, and the current connection.
+/// As many as a job has workers by default.
+const MOST_CONNECTIONS: usize = 4;
+
+/// The target, the settings, and the current connections.
 pub(super) struct SharedConnection {
     connection: Connection,
     address: String,
@@ -22,9 +27,9 @@ pub(super) struct SharedConnection {
     current: Mutex<Current>,
 }
 
-#[derive(Clone)]
 struct Current {
-    http: reqwest::Client,
+    /// Never empty. Each call holds the one that it uses.
+    http: Vec<Arc<reqwest::Client>>,
     number: u64,
 }
 
@@ -36,7 +41,7 @@ impl SharedConnection {
         patience: Duration,
         socket: Option<&Path>,
     ) -> Result<Self> {
-        let http = connection.http2(address, socket)?;
+        let http = vec![Arc::new(connection.http2(address, socket)?)];
         Ok(SharedConnection {
             socket: socket.map(Path::to_owned),
             connection: connection.clone(),
@@ -46,13 +51,24 @@ impl SharedConnection {
         })
     }
 
-    /// The connection for the next call, and its number for [`SharedConnection::replace`].
-    pub fn take(&self) -> (reqwest::Client, u64) {
-        let current = self.current().clone();
-        (current.http, current.number)
+    /// The least busy connection, and the number for [`SharedConnection::replace`].
+    pub fn take(&self) -> (Arc<reqwest::Client>, u64) {
+        let mut current = self.current();
+        let are_busy = current.http.iter().all(|it| Arc::strong_count(it) > 1);
+        if are_busy && current.http.len() < MOST_CONNECTIONS {
+            current.http.extend(self.open().ok());
+        }
+        let idlest = current.http.iter().min_by_key(|it| Arc::strong_count(it));
+        (idlest.unwrap_or(&current.http[0]).clone(), current.number)
     }
 
-    /// Makes later calls use a new connection, unless this one was replaced already.
+    fn open(&self) -> Result<Arc<reqwest::Client>> {
+        self.connection
+            .http2(&self.address, self.socket.as_deref())
+            .map(Arc::new)
+    }
+
+    /// Makes later calls use new connections, unless these were replaced already.
     pub fn replace(&self, number: u64) {
         let mut current = self.current();
         if current.number != number {
@@ -60,9 +76,9 @@ impl SharedConnection {
         }
         // The same settings worked before. If they fail now, for example because a certificate file was removed, the
         // old connection is kept.
-        if let Ok(http) = self.connection.http2(&self.address, self.socket.as_deref()) {
+        if let Ok(http) = self.open() {
             *current = Current {
-                http,
+                http: vec![http],
                 number: number + 1,
             };
         }

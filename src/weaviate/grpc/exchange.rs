@@ -1,5 +1,6 @@
 //! One gRPC call over HTTP/2: sends a message, and receives a message and a status.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -23,7 +24,7 @@ const TAKEN_AT_ONCE: usize = 16 << 20;
 /// A call without its message.
 #[derive(Clone)]
 pub(super) struct Call {
-    pub http: reqwest::Client,
+    pub http: Arc<reqwest::Client>,
     /// The number of the connection that it uses.
     pub line: u64,
     /// The longest time in which no byte moves.

@@ -4,6 +4,7 @@
 mod answers;
 mod away;
 mod calls;
+mod connections;
 mod cuts;
 mod downloads;
 mod elsewhere;
