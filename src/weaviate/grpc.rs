@@ -13,6 +13,7 @@ use crate::weaviate::http::connection::{Connection, Patience};
 use crate::weaviate::http::proxy::Proxy;
 
 mod calls;
+mod compression;
 mod connection;
 mod exchange;
 mod network;
@@ -20,6 +21,7 @@ mod pending;
 mod status;
 mod tunnel;
 
+use compression::Link;
 use connection::SharedConnection;
 use exchange::Call;
 #[cfg(test)]
@@ -49,6 +51,7 @@ pub(super) struct Grpc {
     writes: SharedConnection,
     limit: usize,
     buffers: Buffers,
+    link: Link,
     network: Network,
     /// The proxy that is used, for display.
     proxy: Option<String>,
@@ -133,6 +136,7 @@ impl Grpc {
             writes: SharedConnection::new(connection, address, connection.write_timeout, socket)?,
             limit: believed(limit),
             buffers: Buffers::default(),
+            link: Link::default(),
             network,
             proxy: proxy.map(|proxy| proxy.name()),
             tunnel,
@@ -170,6 +174,7 @@ impl Grpc {
             key,
             limit: self.limit,
             buffers: self.buffers.clone(),
+            link: self.link.clone(),
         };
         Pending::start(self.network.thread(), call, message)
     }

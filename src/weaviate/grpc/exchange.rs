@@ -1,7 +1,7 @@
 //! One gRPC call over HTTP/2: sends a message, and receives a message and a status.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -10,6 +10,7 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AF
 use reqwest::StatusCode;
 use tonic::{Code, Status};
 
+use super::compression::{ENCODING, Link, unpack};
 use crate::pipe::{Buffer, Buffers};
 use crate::weaviate::http::text::innermost;
 use crate::weaviate::http::tls::TlsProblem;
@@ -34,6 +35,7 @@ pub(super) struct Call {
     /// The maximum size of the reply, in bytes.
     pub limit: usize,
     pub buffers: Buffers,
+    pub link: Link,
 }
 
 impl Call {
@@ -44,6 +46,11 @@ impl Call {
             .post(&self.url)
             .header(CONTENT_TYPE, "application/grpc")
             .header(TE, "trailers");
+        if self.link.is_slow() {
+            request = request
+                .header(ENCODING, "gzip")
+                .header("grpc-accept-encoding", "gzip");
+        }
         if let Some(key) = &self.key {
             let mut value = HeaderValue::from_str(&format!("Bearer {key}")).map_err(|_| {
                 Status::unauthenticated("the key holds characters that cannot be sent")
@@ -65,6 +72,8 @@ impl Call {
             return Err(of_http(head.status, &head.headers));
         }
         let mut reply = Reply::new(self.limit, &self.buffers);
+        reply.may_be_packed = head.headers.get(ENCODING).is_some_and(|it| it == "gzip");
+        let began = Instant::now();
         let mut trailers = HeaderMap::new();
         while let Some(frame) = transfer.receive(&mut body).await.map_err(lost)? {
             match frame.into_data() {
@@ -72,6 +81,8 @@ impl Call {
                 Err(frame) => trailers.extend(frame.into_trailers().unwrap_or_default()),
             }
         }
+        let arrived = reply.message.as_ref().map_or(0, |(bytes, _)| bytes.len());
+        self.link.carried(arrived, began.elapsed());
         match status_in(&trailers) {
             Some(status) if status.code() == Code::Ok => reply.message(),
             Some(refusal) => Err(refusal),
@@ -162,6 +173,7 @@ struct Reply<'a> {
     limit: usize,
     buffers: &'a Buffers,
     prefix: Vec<u8>,
+    may_be_packed: bool,
     /// The bytes that have arrived and the total length, after the prefix was read.
     message: Option<(Buffer, usize)>,
 }
@@ -172,6 +184,7 @@ impl<'a> Reply<'a> {
             limit,
             buffers,
             prefix: Vec::with_capacity(PREFIX),
+            may_be_packed: false,
             message: None,
         }
     }
@@ -196,7 +209,7 @@ impl<'a> Reply<'a> {
     }
 
     fn begin(&self, flag: u8, length: u32) -> Result<(Buffer, usize), Status> {
-        if flag != 0 {
+        if flag > u8::from(self.may_be_packed) {
             return Err(Status::internal(
                 "the reply is compressed, although this was not requested",
             ));
@@ -216,7 +229,10 @@ impl<'a> Reply<'a> {
     /// The complete message; an incomplete one is an error.
     fn message(self) -> Result<Bytes, Status> {
         match self.message {
-            Some((buffer, length)) if buffer.len() == length => Ok(buffer.share()),
+            Some((buffer, length)) if buffer.len() == length => match self.prefix.first() {
+                Some(1) => unpack(&buffer, self.limit, self.buffers),
+                _ => Ok(buffer.share()),
+            },
             _ => Err(Status::unavailable("the reply ended too early")),
         }
     }

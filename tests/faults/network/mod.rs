@@ -4,6 +4,7 @@
 mod answers;
 mod away;
 mod calls;
+mod compression;
 mod connections;
 mod cuts;
 mod downloads;
