@@ -275,7 +275,20 @@ impl Client {
             _ => return Ok(()),
         };
         let grpc = Grpc::new(&self.connection, address, limit)?;
-        self.check_grpc(&grpc).await?;
+        let (began, mut checked) = (Instant::now(), self.check_grpc(&grpc).await);
+        // With `Auto` nobody else retries, and one lost connection would mean REST for the whole run. A port that stays
+        // silent is waited for only once.
+        for _ in 0..2 {
+            let is_quick = began.elapsed() < self.connection.connect_timeout / 2;
+            let may_pass = |error: &Error| error.is_unavailable() && !error.is_time_out();
+            if self.transport() == Transport::Auto
+                && is_quick
+                && checked.as_ref().is_err_and(may_pass)
+            {
+                checked = self.check_grpc(&grpc).await;
+            }
+        }
+        checked?;
         // If another caller was faster, its client is equivalent.
         let _ = self.grpc.set(grpc);
         Ok(())
