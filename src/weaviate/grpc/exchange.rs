@@ -128,6 +128,11 @@ fn of_http(status: StatusCode, headers: &HeaderMap) -> Status {
         401 => Code::Unauthenticated,
         403 => Code::PermissionDenied,
         404 => Code::Unimplemented,
+        413 => {
+            return Status::resource_exhausted(format!(
+                "message length too large: a proxy returned {status}"
+            ));
+        }
         408 | 504 | 524 => Code::DeadlineExceeded,
         425 | 429 | 502 | 503 | 520..=523 | 530 => Code::Unavailable,
         _ => Code::Unknown,

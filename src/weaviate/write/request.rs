@@ -91,6 +91,14 @@ impl Request {
         &self.objects[index].0
     }
 
+    /// The size of these objects, in bytes.
+    pub fn bytes_of(&self, range: Range<usize>) -> usize {
+        self.objects[range]
+            .iter()
+            .map(|(_, place)| place.len() + 1)
+            .sum()
+    }
+
     /// The request for a part of the batch. The complete batch is returned without copying.
     pub fn part(&mut self, range: &Range<usize>) -> Bytes {
         let whole = self.whole();
@@ -98,8 +106,7 @@ impl Request {
             return whole;
         }
         let objects = &self.objects[range.clone()];
-        let bytes: usize = objects.iter().map(|(_, place)| place.len() + 1).sum();
-        let mut part = Vec::with_capacity(bytes + 16);
+        let mut part = Vec::with_capacity(self.bytes_of(range.clone()) + 16);
         part.extend_from_slice(self.language.opening());
         for (index, (_, place)) in objects.iter().enumerate() {
             if index > 0 {

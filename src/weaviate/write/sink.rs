@@ -14,7 +14,7 @@ mod repeat;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
@@ -56,6 +56,8 @@ pub struct CollectionSink {
     buffers: Buffers,
     /// The maximum request size learned from time-outs, for all lanes.
     portion: Mutex<Portion>,
+    /// The maximum bytes of a request in each [`Language`], learned from refusals.
+    size_limits: [AtomicUsize; 2],
     /// The state of the first batch of the job.
     first: First,
     /// True if objects expire. gRPC does not return expired ones.
@@ -83,6 +85,7 @@ impl CollectionSink {
             grpc_leads: tokio::sync::Mutex::new(GrpcTarget::Unknown),
             buffers: Buffers::default(),
             portion: Mutex::default(),
+            size_limits: [usize::MAX; 2].map(AtomicUsize::new),
             first: First::over(),
             repeats: None,
         })
@@ -136,6 +139,12 @@ impl CollectionSink {
         let mut ranges = batch.unsettled();
         while let Some(range) = ranges.pop() {
             let range = self.affordable(range, &mut ranges);
+            let limit = &self.size_limits[batch.request.language() as usize];
+            let bytes = batch.request.bytes_of(range.clone());
+            if range.len() > 1 && bytes > limit.load(Ordering::Relaxed) {
+                halve(range, &mut ranges);
+                continue;
+            }
             let began = Instant::now();
             let Err(error) = self.send(batch, range.clone()).await else {
                 self.portion().went_well(range.len(), began.elapsed());
@@ -147,6 +156,10 @@ impl CollectionSink {
                 if range.len() > 1 {
                     batch.displacements = DISPLACEMENTS;
                 }
+            }
+            if error.reaction() == Reaction::TooLarge {
+                // With a margin, because the next batch has nearly the same size.
+                limit.fetch_min(bytes / 4 * 3, Ordering::Relaxed);
             }
             let is_suspicious = batch.suspicion.grows_certain(&error);
             match error.reaction() {

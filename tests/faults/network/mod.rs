@@ -20,6 +20,7 @@ mod passing;
 mod probes;
 mod refused;
 mod relay;
+mod size_limit;
 mod slow;
 mod sweep;
 mod transient;
