@@ -232,13 +232,17 @@ fn interrupted(error: Error) -> Error {
 
 /// Changes "cannot reach X: refused" to "cannot reach X after 9 attempts in 2m 5s: refused".
 fn exhausted(error: Error, tries: u32, elapsed: Duration) -> Error {
+    // A key that was not renewed in time is a refused key.
+    let cause = std::error::Error::source(&error).and_then(|it| it.downcast_ref::<Error>());
+    let refusal = cause.filter(|it| it.kind() == Kind::Unauthorised);
+    let (kind, error) = refusal.map_or((Kind::Exhausted, &error), |it| (it.kind(), it));
     let elapsed = humantime::format_duration(Duration::from_secs(elapsed.as_secs().max(1)));
     let tries = counted(tries.into(), "attempt");
     let message = match error.message().split_once(": ") {
         Some((what, why)) => format!("{what} after {tries} in {elapsed}: {why}"),
         None => format!("{} after {tries} in {elapsed}", error.message()),
     };
-    let mut exhausted = Error::new(Kind::Exhausted, message);
+    let mut exhausted = Error::new(kind, message);
     if let Some(hint) = error.hint() {
         exhausted = exhausted.with_hint(hint);
     }

@@ -1,7 +1,7 @@
 //! The gRPC client. It uses reqwest like the REST client, so certificates, proxies, headers and time-outs work in the
 //! same way. Messages are passed as bytes, and the memory of received ones is reused.
 //!
-//! This module does not retry, with one exception: if the server refuses the key and the key file has changed, the
+//! This module does not retry, with one exception: if the server refuses the key and there is a new one, the
 //! call is repeated once.
 
 use bytes::Bytes;
@@ -253,9 +253,9 @@ mod tests {
         let calls = join_all((0..8).map(|_| client.get("meta"))).await;
         assert!(calls.iter().all(Result::is_ok));
         std::fs::write(&path, "").unwrap();
-        assert!(client.has_other_key(Some("old")));
+        assert!(client.key.renew(Some("old")).await);
         assert_eq!(client.key().as_deref(), Some("new"));
-        assert!(!client.has_other_key(Some("new")));
+        assert!(!client.key.renew(Some("new")).await);
     }
 
     #[tokio::test]

@@ -71,8 +71,11 @@ impl Client {
             self.is_known_ready.store(false, Ordering::Relaxed);
             return error;
         }
-        if error.reaction() != Reaction::Permanent || error.kind() == Kind::Unauthorised {
+        if error.reaction() != Reaction::Permanent {
             return error;
+        }
+        if error.kind() == Kind::Unauthorised {
+            return self.unless_key_expired(error).await;
         }
         self.expect_ready().await.err().unwrap_or(error)
     }

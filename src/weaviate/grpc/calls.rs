@@ -1,4 +1,4 @@
-//! Calls gRPC methods. If the key is refused and the key file has changed, the call is repeated once.
+//! Calls gRPC methods. If the key is refused and there is a new one, the call is repeated once.
 
 use bytes::Bytes;
 use tonic::{Code, Status};
@@ -78,10 +78,16 @@ impl Client {
         next: Option<Next>,
     ) -> Result<(Bytes, Option<Pending>), Status> {
         let key = pending.call().key.clone();
-        let answer = grpc.finish(method, pending, next).await;
-        if answer.as_ref().is_err_and(is_unauthorised) && self.has_other_key(key.as_deref()) {
+        let mut answer = grpc.finish(method, pending, next).await;
+        if answer.as_ref().is_err_and(is_unauthorised)
+            && Box::pin(self.key.renew(key.as_deref())).await
+        {
             let again = grpc.begin(method, message, self.key());
-            return grpc.finish(method, again, None).await;
+            answer = grpc.finish(method, again, None).await;
+        }
+        // The check of health needs no key.
+        if answer.is_ok() && method != Method::Health {
+            self.key.note_accepted();
         }
         answer
     }

@@ -1,7 +1,7 @@
 //! Sends a request and reads its reply up to a maximum size.
 //!
-//! This module does not retry, with one exception: after status 401, the request is repeated once if the key file has
-//! changed. Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
+//! This module does not retry, with one exception: after status 401, the request is repeated once if there is a new
+//! key. Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
 //! because they could send the key to another host.
 
 use std::collections::BTreeSet;
@@ -12,13 +12,13 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use reqwest::{Method, StatusCode, header};
-use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::sync::Mutex;
 use crate::weaviate::api::capabilities::Release;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
+use crate::weaviate::http::key::RenewableKey;
 use crate::weaviate::http::proxy::Proxy;
 use crate::weaviate::http::reply::{Reply, SMALL_REPLY, parse_http_date, parse_retry_after};
 use crate::weaviate::http::transfer::Transfer;
@@ -72,7 +72,7 @@ pub struct Client {
     writes: reqwest::Client,
     /// The proxy that is used, for display.
     pub(super) proxy: Option<String>,
-    key: Mutex<Option<SecretString>>,
+    pub(in crate::weaviate) key: Arc<RenewableKey>,
     pub(in crate::weaviate) grpc: OnceLock<Grpc>,
     /// True after the first attempt to connect to gRPC, whatever its result.
     is_grpc_tried: AtomicBool,
@@ -124,7 +124,7 @@ impl Client {
             reads: Mutex::new(connection.http()?),
             writes: connection.http()?,
             proxy: Proxy::on_the_way_to(&connection.url)?.map(|proxy| proxy.name()),
-            key: Mutex::new(connection.api_key.clone()),
+            key: RenewableKey::of(connection),
             grpc: OnceLock::new(),
             is_grpc_tried: AtomicBool::new(false),
             count_methods: CountMethods::default(),
@@ -173,7 +173,10 @@ impl Client {
                 grpc_url: None,
                 ..self.connection.clone()
             };
-            let node = Client::new(&connection, self.role)?;
+            let node = Client {
+                key: self.key.clone(),
+                ..Client::new(&connection, self.role)?
+            };
             if nodes.iter().all(|other| other.base != node.base) {
                 nodes.push(node);
             }
@@ -380,7 +383,9 @@ impl Client {
     ) -> Result<Reply> {
         let key = self.key();
         let reply = self.exchange(&method, path, body.clone(), patience).await?;
-        if reply.status == StatusCode::UNAUTHORIZED && self.has_other_key(key.as_deref()) {
+        if reply.status == StatusCode::UNAUTHORIZED
+            && Box::pin(self.key.renew(key.as_deref())).await
+        {
             return self.judge(self.exchange(&method, path, body, patience).await?);
         }
         self.judge(reply)
@@ -400,8 +405,8 @@ impl Client {
         };
         let url = format!("{}/v1/{path}", self.address());
         let mut request = http.request(method.clone(), url);
-        if let Some(key) = self.key.lock().as_ref() {
-            request = request.bearer_auth(key.expose_secret());
+        if let Some(key) = self.key() {
+            request = request.bearer_auth(key);
         }
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
@@ -481,23 +486,21 @@ impl Client {
     }
 
     pub(in crate::weaviate) fn key(&self) -> Option<String> {
-        let key = self.key.lock();
-        key.as_ref().map(|key| key.expose_secret().to_owned())
+        self.key.current()
     }
 
-    /// Reads the key file again. True if the current key differs from the refused one. If several calls are refused
-    /// at the same time, the first one may have read the new key already.
-    pub(in crate::weaviate) fn has_other_key(&self, refused: Option<&str>) -> bool {
-        let Some(path) = &self.connection.key_file else {
-            return false;
-        };
-        let read = std::fs::read(path).unwrap_or_default();
-        let mut key = self.key.lock();
-        // The file may be empty or incomplete while it is being written.
-        if let Ok(read) = crate::weaviate::usable_key(&read, "the key") {
-            *key = Some(read);
+    /// Makes the refusal of a key transient while a new key may arrive. It stays final if it concerns only some requests.
+    pub(in crate::weaviate) async fn unless_key_expired(&self, refusal: Error) -> Error {
+        if !self.key.may_be_renewed() {
+            return refusal;
         }
-        key.as_ref().map(|key| key.expose_secret()) != refused
+        match self
+            .exchange(&Method::GET, "meta", None, Patience::Read)
+            .await
+        {
+            Ok(reply) if reply.status.is_success() => refusal,
+            _ => Error::transient(format!("{refusal}; waiting for a new key")).with_cause(refusal),
+        }
     }
 }
 

@@ -27,6 +27,7 @@ impl Client {
         }
         if status.is_success() {
             self.is_met.store(true, Ordering::Relaxed);
+            self.key.note_accepted();
             return Ok(reply);
         }
         let said = reply.words();

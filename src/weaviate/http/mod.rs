@@ -3,6 +3,7 @@
 pub(super) mod client;
 pub(super) mod connection;
 mod errors;
+mod key;
 pub(super) mod proxy;
 pub(super) mod read_only;
 pub(in crate::weaviate) mod reply;

@@ -13,6 +13,7 @@ mod ends;
 mod first_reset;
 mod grpc;
 mod hostile;
+mod keys;
 mod lives;
 mod loading;
 mod middleman;

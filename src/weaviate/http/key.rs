@@ -1,0 +1,116 @@
+//! The key of a client, and its renewal from a file or a command after the server has refused it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use secrecy::{ExposeSecret as _, SecretString};
+
+use crate::sync::Mutex;
+use crate::weaviate::http::connection::Connection;
+use crate::weaviate::http::secret::usable_key;
+
+/// How long a key that has worked may be refused before that is final.
+const GRACE: Duration = Duration::from_mins(2);
+/// How long a source may take for a key.
+const LONGEST_RENEWAL: Duration = Duration::from_mins(1);
+
+/// Returns the current key, if it can. It may block.
+type Source = Arc<dyn Fn() -> Option<SecretString> + Send + Sync>;
+
+/// The keys that all clients of a connection share. [`Connection`] is a released type that cannot get a field for them,
+/// so they are found by its address and its first key.
+static SHARED: Mutex<Vec<(Connection, Arc<RenewableKey>)>> = Mutex::new(Vec::new());
+
+impl Connection {
+    /// Makes every client of this connection ask `source` for a new key when the server refuses the current one.
+    pub(crate) fn renew_key_with(
+        &self,
+        source: impl Fn() -> Option<SecretString> + Send + Sync + 'static,
+    ) {
+        let key = RenewableKey::new(self, Some(Arc::new(source)));
+        let mut shared = SHARED.lock();
+        shared.retain(|(other, _)| !self.has_key_of(other));
+        shared.push((self.clone(), key));
+    }
+
+    fn has_key_of(&self, other: &Connection) -> bool {
+        let [own, others] =
+            [self, other].map(|it| it.api_key.as_ref().map(|key| key.expose_secret()));
+        self.url == other.url && own == others
+    }
+}
+
+pub(in crate::weaviate) struct RenewableKey {
+    current: Mutex<Option<SecretString>>,
+    source: Option<Source>,
+    /// Held during a renewal, so that calls that are refused together cause only one.
+    renewal: tokio::sync::Mutex<()>,
+    standing: Mutex<Standing>,
+}
+
+#[derive(Clone, Copy)]
+enum Standing {
+    NeverAccepted,
+    Accepted,
+    RefusedSince(Instant),
+}
+
+impl RenewableKey {
+    pub fn of(connection: &Connection) -> Arc<Self> {
+        if let Some((_, key)) = SHARED.lock().iter().find(|it| connection.has_key_of(&it.0)) {
+            return key.clone();
+        }
+        let file = connection.key_file.clone().map(|path| {
+            Arc::new(move || usable_key(&std::fs::read(&path).ok()?, "the key").ok()) as Source
+        });
+        RenewableKey::new(connection, file)
+    }
+
+    fn new(connection: &Connection, source: Option<Source>) -> Arc<Self> {
+        Arc::new(RenewableKey {
+            current: Mutex::new(connection.api_key.clone()),
+            source,
+            renewal: tokio::sync::Mutex::default(),
+            standing: Mutex::new(Standing::NeverAccepted),
+        })
+    }
+
+    pub fn current(&self) -> Option<String> {
+        self.current
+            .lock()
+            .as_ref()
+            .map(|key| key.expose_secret().to_owned())
+    }
+
+    /// Asks the source, unless another call has just done so. True if the key now differs from the refused one.
+    pub async fn renew(&self, refused: Option<&str>) -> bool {
+        let Some(source) = self.source.clone() else {
+            return false;
+        };
+        let _alone = self.renewal.lock().await;
+        if self.current().as_deref() == refused {
+            let (sender, answer) = tokio::sync::oneshot::channel();
+            // Not a task of the runtime, which would wait at its end for a command that hangs.
+            let _ = std::thread::Builder::new().spawn(move || drop(sender.send(source())));
+            // A file may be empty while it is being written, and a provider may be away.
+            if let Ok(Ok(Some(new))) = tokio::time::timeout(LONGEST_RENEWAL, answer).await {
+                *self.current.lock() = Some(new);
+            }
+        }
+        self.current().as_deref() != refused
+    }
+
+    pub fn note_accepted(&self) {
+        *self.standing.lock() = Standing::Accepted;
+    }
+
+    /// Records a refusal. True if a new key is worth waiting for.
+    pub fn may_be_renewed(&self) -> bool {
+        let mut standing = self.standing.lock();
+        if let Standing::Accepted = *standing {
+            *standing = Standing::RefusedSince(Instant::now());
+        }
+        self.source.is_some()
+            && matches!(*standing, Standing::RefusedSince(time) if time.elapsed() < GRACE)
+    }
+}
