@@ -4,15 +4,11 @@ use crate::commands::receiver::Rules;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{DataType, Definition, PropertyType};
-use crate::weaviate::{
-    Client, Collection, Fitted, Loss, fit_to, version_numbers, without_default_vectorizer,
-};
+use crate::weaviate::{Client, Collection, Fitted, Loss, without_default_vectorizer};
 
 /// Adapts the definition to a server of this version.
 pub(in crate::commands) fn to_server(wanted: &Definition, version: &str) -> Result<Fitted> {
-    // Servers without a version number were refused earlier.
-    let version = version_numbers(version).unwrap_or_default();
-    fit_to(&without_default_vectorizer(wanted)?, version)
+    Fitted::to(&without_default_vectorizer(wanted)?, version.into())
 }
 
 /// The unsupported settings, as text.
