@@ -14,6 +14,7 @@
 //!
 //! | floor | rooms |
 //! |---|---|
+//! | 8 | `compat` |
 //! | 7 | `cli` |
 //! | 6 | `api` |
 //! | 5 | `commands`, `sandbox` |
@@ -28,6 +29,7 @@ pub mod archive;
 pub mod catalog;
 pub mod cli;
 pub mod commands;
+mod compat;
 pub mod count;
 pub mod disk;
 pub mod engine;

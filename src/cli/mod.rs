@@ -3,10 +3,10 @@
 //! `listeners` turn events into output, and a `Screen` chooses them; `render` turns plans, errors and tables into text;
 //! `confirm` asks questions. Human text goes to stderr and data to stdout. A closed pipe never causes a panic.
 
-pub mod args;
 pub mod config;
 pub mod confirm;
 pub mod exit;
+pub(crate) mod flags;
 pub mod listeners;
 pub mod numbers;
 pub mod output;
@@ -16,4 +16,5 @@ mod report;
 mod run;
 pub mod screen;
 
+pub use crate::compat::args;
 pub use run::run;

@@ -21,6 +21,7 @@ mod inventory;
 mod listing;
 mod live;
 mod receiver;
+#[path = "../compat/commands/mod.rs"]
 mod released;
 pub(crate) mod request;
 mod restore;

@@ -4,10 +4,10 @@
 //! variables) belongs to the address in the environment. If the environment has no address, it belongs to a typed
 //! address or to the default one, but not to the address of a profile, which has its own key.
 
-use super::super::args::Environment;
 use super::address::Address;
 use super::request::Request;
 use super::{Origin, Sourced};
+use crate::cli::flags::Environment;
 use crate::error::Result;
 
 /// The keys in the environment that may be sent to a server.

@@ -22,15 +22,15 @@ use std::path::{Path, PathBuf};
 
 use secrecy::SecretString;
 
+pub use crate::compat::profile::hooks;
 pub use key_scope::KeyScope;
-pub(crate) use profile::KeySettings;
 pub use request::{OfJob, Request};
-pub(crate) use resolve::keys;
-pub use resolve::{hooks, resolve};
+pub(crate) use resolve::named_profile;
+pub use resolve::resolve;
 pub use show::{settings_rows, show};
 
-use super::args::globals::Transport;
-use super::args::values::Timeouts;
+use crate::cli::flags::globals::Transport;
+use crate::cli::flags::values::Timeouts;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{HeaderFrom, KeyFrom, Reached};
 use crate::weaviate::{self, Connection};

@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::super::args::Environment;
 use super::{Origin, Sourced};
+use crate::cli::flags::Environment;
 use crate::error::{Error, Kind, Result};
 
 /// `$XDG_CONFIG_HOME/elysiactl/config.toml`. `None` without a home folder.

@@ -6,8 +6,10 @@ use std::time::Duration;
 use secrecy::SecretString;
 use toml::{Table, Value};
 
-use super::super::args::{Environment, values};
-use super::places::{config_file, home};
+use super::places::home;
+use crate::cli::flags::keys::KeySettings;
+use crate::cli::flags::{Environment, values};
+pub use crate::compat::profile::{Profile, read};
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::storage::read_small_text;
 
@@ -58,63 +60,35 @@ pub struct HookSettings {
     pub ping_url: Option<SecretString>,
 }
 
-/// The keys of archives, as the flags of the same names give them.
-#[derive(Clone, Default)]
-pub(crate) struct KeySettings {
-    pub encrypt_to: Vec<String>,
-    pub passphrase_file: Option<PathBuf>,
-    pub decrypt_with: Vec<PathBuf>,
-    pub index_key: Option<PathBuf>,
-}
-
 /// One profile. Relative paths start at the folder of config.toml, and `~/` at the home folder.
 #[derive(Clone, Default)]
-pub struct Profile {
-    /// `url`
+pub(crate) struct ProfileSettings {
     pub url: Option<String>,
-    /// `grpc_url`
     pub grpc_url: Option<String>,
-    /// `api_key_file`
     pub api_key_file: Option<PathBuf>,
     /// `api_key_command`, for `sh -c`
     pub api_key_command: Option<String>,
-    /// `token_file`
     pub token_file: Option<PathBuf>,
     /// `headers`: name and value; the file in `@FILE` is read later
     pub headers: Vec<(String, String)>,
-    /// `ca_cert`
     pub ca_cert: Option<PathBuf>,
-    /// `client_cert`
     pub client_cert: Option<PathBuf>,
-    /// `client_key`
     pub client_key: Option<PathBuf>,
-    /// `access`
     pub access: Access,
     /// `protect`: globs
     pub protect: Vec<String>,
-    /// `hooks`
     pub hooks: HookSettings,
+    pub keys: KeySettings,
+    pub append_only: bool,
 }
 
 /// Reads the profile `name` from the file at `path`, and the names of all profiles. `None` if the file or the profile
 /// does not exist. Every profile in the file is checked, so that mistakes are found early.
-pub fn read(
+pub(crate) fn find(
     path: &Path,
     name: &str,
     environment: &Environment,
-) -> Result<(Option<Profile>, Vec<String>)> {
-    let (found, names) = read_with_keys(path, name, environment)?;
-    Ok((found.map(|(profile, _)| profile), names))
-}
-
-/// A profile with the keys of its archives.
-type WholeProfile = (Profile, KeySettings);
-
-pub(super) fn read_with_keys(
-    path: &Path,
-    name: &str,
-    environment: &Environment,
-) -> Result<(Option<WholeProfile>, Vec<String>)> {
+) -> Result<(Option<ProfileSettings>, Vec<String>)> {
     let text = match read_small_text(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -132,24 +106,13 @@ pub(super) fn read_with_keys(
     Ok((found.map(|index| profiles.swap_remove(index).1), names))
 }
 
-/// True if the profile `name`, which [`read`] has checked, has `append_only = true`. The released [`Profile`] cannot hold it.
-pub(crate) fn is_append_only(name: &str, environment: &Environment) -> Result<bool> {
-    let Some(path) = config_file(environment) else {
-        return Ok(false);
-    };
-    let text = read_small_text(&path).doing(|| format!("cannot read `{}`", path.display()))?;
-    let table: Table = text.parse().unwrap_or_default();
-    let profile = table.get("profile").and_then(|profiles| profiles.get(name));
-    Ok(profile.and_then(|it| it.get(APPEND_ONLY)?.as_bool()) == Some(true))
-}
-
 struct File<'a> {
     path: &'a Path,
     home: Option<PathBuf>,
 }
 
 impl File<'_> {
-    fn profiles(&self, text: &str) -> Result<Vec<(String, WholeProfile)>> {
+    fn profiles(&self, text: &str) -> Result<Vec<(String, ProfileSettings)>> {
         // The parser's own message quotes the line, which may contain a secret.
         let table: Table = text.parse().map_err(|error: toml::de::Error| {
             let line = error.span().map_or(1, |span| {
@@ -180,7 +143,7 @@ impl File<'_> {
             .collect()
     }
 
-    fn profile(&self, name: &str, value: &Value) -> Result<WholeProfile> {
+    fn profile(&self, name: &str, value: &Value) -> Result<ProfileSettings> {
         let table = value
             .as_table()
             .ok_or_else(|| self.wrong_type(name, "a table"))?;
@@ -191,10 +154,19 @@ impl File<'_> {
             };
             return Err(self.wrong(format!("unknown key `{key}` in profile `{name}`"), hint));
         }
-        if table.get(APPEND_ONLY).is_some_and(|it| !it.is_bool()) {
-            return Err(self.wrong_type(APPEND_ONLY, "true or false"));
-        }
-        let profile = Profile {
+        let append_only = table.get(APPEND_ONLY).map_or(Some(false), Value::as_bool);
+        let with_absolute_file = |text: String| self.with_absolute_file(&text);
+        let absolute = |path: String| self.absolute(&path);
+        let keys = KeySettings {
+            encrypt_to: self
+                .texts(table, "encrypt_to")?
+                .map(with_absolute_file)
+                .collect(),
+            passphrase_file: self.file(table, "passphrase_file")?,
+            decrypt_with: self.texts(table, "decrypt_with")?.map(absolute).collect(),
+            index_key: self.file(table, "index_key")?,
+        };
+        Ok(ProfileSettings {
             url: self.text(table, "url")?,
             grpc_url: self.text(table, "grpc_url")?,
             api_key_file: self.file(table, "api_key_file")?,
@@ -207,19 +179,10 @@ impl File<'_> {
             access: self.access(table)?,
             protect: self.protect(table)?,
             hooks: self.hooks(table)?,
-        };
-        let with_absolute_file = |text: String| self.with_absolute_file(&text);
-        let absolute = |path: String| self.absolute(&path);
-        let keys = KeySettings {
-            encrypt_to: self
-                .texts(table, "encrypt_to")?
-                .map(with_absolute_file)
-                .collect(),
-            passphrase_file: self.file(table, "passphrase_file")?,
-            decrypt_with: self.texts(table, "decrypt_with")?.map(absolute).collect(),
-            index_key: self.file(table, "index_key")?,
-        };
-        Ok((profile, keys))
+            keys,
+            append_only: append_only
+                .ok_or_else(|| self.wrong_type(APPEND_ONLY, "true or false"))?,
+        })
     }
 
     /// A string or a list of them.

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::args::Environment;
-use super::super::args::globals::ConnectionArgs;
 use super::address::Address;
-use super::profile::Profile;
+use super::profile::ProfileSettings;
 use super::{Origin, Purpose, Sourced};
+use crate::cli::flags::Environment;
+use crate::cli::flags::globals::ConnectionArgs;
 
 /// Everything that the settings depend on.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ pub struct OfJob {
 /// The profile in use, with its address.
 pub(super) struct Chosen {
     pub(super) name: Sourced<String>,
-    pub(super) profile: Profile,
+    pub(super) profile: ProfileSettings,
     pub(super) address: Option<Address>,
 }
 

@@ -1,12 +1,12 @@
 //! Collects the sources of the settings: the profile, the URL, and the settings of weaviate-cli.
 
 use super::address::Address;
-use super::profile::{self, HookSettings, KeySettings};
+use super::profile::{self, ProfileSettings};
 use super::request::{Chosen, Request};
 use super::sources::Sources;
 use super::weaviate_cli::{self, Fallback};
 use super::{Origin, Purpose, Settings, Sourced, places};
-use crate::cli::args::{Environment, env_file};
+use crate::cli::flags::{Environment, env_file};
 use crate::error::{Error, Kind, Result};
 
 const DEFAULT_PROFILE: &str = "default";
@@ -72,23 +72,15 @@ fn check_is_meant(
     .with_hint(format!("unset `{variable}` to use the other server")))
 }
 
-/// The hooks of the named profile, or of the default one. A profile that cannot be read has none: the command reports
-/// the mistake when it connects.
-pub fn hooks(profile: Option<&str>, environment: &Environment) -> Option<HookSettings> {
-    let path = places::config_file(environment)?;
-    let name = profile.unwrap_or(DEFAULT_PROFILE);
-    let (profile, _) = profile::read(&path, name, environment).ok()?;
-    profile.map(|profile| profile.hooks)
-}
-
-/// The keys of archives in the named profile, or in the default one.
-pub(crate) fn keys(profile: Option<&str>, environment: &Environment) -> Result<KeySettings> {
+/// The named profile, or the default one, if it exists.
+pub(crate) fn named_profile(
+    name: Option<&str>,
+    environment: &Environment,
+) -> Result<Option<ProfileSettings>> {
     let Some(path) = places::config_file(environment) else {
-        return Ok(KeySettings::default());
+        return Ok(None);
     };
-    let name = profile.unwrap_or(DEFAULT_PROFILE);
-    let (found, _) = profile::read_with_keys(&path, name, environment)?;
-    Ok(found.map(|(_, keys)| keys).unwrap_or_default())
+    Ok(profile::find(&path, name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
 }
 
 fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
@@ -99,7 +91,7 @@ fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
         None => (DEFAULT_PROFILE, Origin::Default),
     };
     let found = match places::config_file(request.environment) {
-        Some(path) => profile::read(&path, name, request.environment)?,
+        Some(path) => profile::find(&path, name, request.environment)?,
         None => (None, Vec::new()),
     };
     match found {

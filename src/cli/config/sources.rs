@@ -6,12 +6,12 @@ use secrecy::SecretString;
 
 use super::address::Address;
 use super::key_scope::KeyScope;
-use super::profile::Profile;
+use super::profile::ProfileSettings;
 use super::request::{Chosen, Request};
 use super::secrets::{Credential, Header};
 use super::weaviate_cli::Fallback;
 use super::{Origin, Settings, Sourced};
-use crate::cli::args::env_file;
+use crate::cli::flags::env_file;
 use crate::error::{Error, Kind, Result};
 
 const DEFAULT_URL: &str = "http://localhost:8080";
@@ -124,7 +124,7 @@ impl<'a> Sources<'a> {
         &self,
         flag: &'static str,
         typed: &Option<PathBuf>,
-        of_profile: impl Fn(&Profile) -> &Option<PathBuf>,
+        of_profile: impl Fn(&ProfileSettings) -> &Option<PathBuf>,
     ) -> Option<Sourced<PathBuf>> {
         if let Some(path) = typed {
             return Some(Sourced {
@@ -398,7 +398,7 @@ impl<'a> Sources<'a> {
 }
 
 fn credential_of(chosen: &Chosen) -> Result<Option<Credential>> {
-    let Profile {
+    let ProfileSettings {
         api_key_file,
         api_key_command,
         token_file,

@@ -3,11 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::super::args::added::ChoiceFlags;
-use super::super::args::backups::destination;
-use super::super::args::restore::is_path;
-use super::super::args::values::expand_list;
 use super::Run;
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::restore::{ChoiceFlags, is_path};
+use crate::cli::flags::values::expand_list;
 use crate::commands::{self, ArchiveChoice, ChosenArchives, RestorePoint, Scope, apart};
 use crate::error::Result;
 use crate::journal::StateDir;
@@ -40,19 +39,19 @@ impl Run {
     pub(super) async fn choose_archives(
         &self,
         names: &[String],
+        args: &ChoiceFlags,
         from: &str,
     ) -> Result<ChosenArchives> {
-        let args: ChoiceFlags = self.line.added()?;
         let choice = ArchiveChoice {
             replacements: self.replacements(&args.use_archive, Some(from)).await?,
-            point: match (args.run, args.at) {
+            point: match (args.run.clone(), args.at) {
                 (Some(id), _) => RestorePoint::Run(id),
                 (None, Some(time)) => RestorePoint::At(time),
                 (None, None) => RestorePoint::Latest,
             },
             scope: Scope {
                 collections: names.to_vec(),
-                cluster: args.cluster_label,
+                cluster: args.cluster_label.clone(),
             },
             exclude: expand_list(&args.exclude)?,
         };

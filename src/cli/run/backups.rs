@@ -3,18 +3,17 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::super::args::added::{CheckFlags, ListFlags, PruneFlags};
-use super::super::args::backups::{
-    BackupsCheckArgs, BackupsCommand, BackupsLsArgs, BackupsPruneArgs, BackupsShowArgs, ScopeArgs,
-    destination,
-};
-use super::super::args::values::expand_list;
 use super::super::numbers;
 use super::super::render::render_table;
 use super::drill::{self, Drills, RequiredDrills};
-use super::{Done, GRACE, Run, runs};
+use super::{Done, GRACE, Run, keys, runs};
 use crate::archive::Outline;
 use crate::catalog::is_differential;
+use crate::cli::flags::backups::{
+    BackupsCheckArgs, BackupsCommand, BackupsLsArgs, BackupsPruneArgs, BackupsShowArgs, ScopeArgs,
+    destination,
+};
+use crate::cli::flags::values::expand_list;
 use crate::commands::{
     self, Archived, CheckedCollection, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope,
     Session, Verdict, apart, minute,
@@ -29,18 +28,16 @@ const MOST_NAMED: usize = 20;
 
 pub(super) async fn run(run: &Run, command: &BackupsCommand) -> Result<Done> {
     match command {
-        BackupsCommand::Ls(args) if is_about_runs(run)? => {
+        BackupsCommand::Ls(args) if args.runs => {
             runs::list(run, destination(&args.scope.from)?, scope(&args.scope)).await
         }
         BackupsCommand::Ls(args) => list(run, args).await,
         BackupsCommand::Show(args) => show(run, args).await,
         BackupsCommand::Check(args) => check(run, args).await,
         BackupsCommand::Prune(args) => prune(run, args).await,
+        BackupsCommand::Drill(args) => drill::run(run, args).await,
+        BackupsCommand::Rekey(args) => keys::rekey(run, args).await,
     }
-}
-
-fn is_about_runs(run: &Run) -> Result<bool> {
-    run.line.added::<ListFlags>().map(|args| args.runs)
 }
 
 fn scope(args: &ScopeArgs) -> Scope {
@@ -63,7 +60,7 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
             .as_ref()
             .is_none_or(|text| it.entry.note.contains(text))
     });
-    if run.invocation.cli.output.json {
+    if run.line.output.json {
         for archived in &archives {
             let mut members = with_outline(members(archived), &listing.outline(archived));
             members["drill"] = drill::members(drills.of_archive(archived));
@@ -252,8 +249,8 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     let session = run.looking_session()?;
     let (from, now) = (destination(&args.scope.from)?, Timestamp::now());
     let (scope, age) = (scope(&args.scope), args.max_age);
-    let drills = RequiredDrills::read(run, &session, &from).await?;
-    let exclude = expand_list(&run.line.added::<CheckFlags>()?.exclude)?;
+    let drills = RequiredDrills::read(args.max_drill_age, &session, &from).await?;
+    let exclude = expand_list(&args.exclude)?;
     let check = move || commands::check_collections(&session, &from, &scope, &exclude, age, now);
     let found = apart(check).await?;
     let row = |it| [fresh_row(it, now), drills.values(it)].concat();
@@ -267,7 +264,7 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         "is_fresh",
         "missed_by_run",
     ];
-    if run.invocation.cli.output.json {
+    if run.line.output.json {
         run.print_rows("freshness", &[&heading, drills.heading()].concat(), rows)?;
     } else {
         let rows = found
@@ -352,7 +349,7 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
         groups_of: Vec::new(),
         policy: args.policy(),
     };
-    let plan = planned(&session, &request, run.line.added()?).await?;
+    let plan = planned(&session, &request, args.retire).await?;
     if args.dry_run {
         return show_fates(run, &plan);
     }
@@ -371,9 +368,9 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     Ok(Done::default())
 }
 
-async fn planned(session: &Session, request: &PruneRequest, args: PruneFlags) -> Result<PrunePlan> {
+async fn planned(session: &Session, request: &PruneRequest, retire: bool) -> Result<PrunePlan> {
     let (session, request) = (session.clone(), request.clone());
-    let plan = if args.retire {
+    let plan = if retire {
         commands::plan_retirement
     } else {
         commands::plan_prune
@@ -392,7 +389,7 @@ async fn pruned(
 
 fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
     let deleted = plan.deleted().count();
-    if run.invocation.cli.output.json {
+    if run.line.output.json {
         for verdict in &plan.verdicts {
             let (fate, reasons) = fate(verdict);
             let mut members = members(&verdict.archived);
@@ -476,7 +473,7 @@ impl Run {
             let mut members = members(archived);
             members["fate"] = "delete".into();
             members["reasons"] = Value::Array(Vec::new());
-            if is_result || self.invocation.cli.output.json {
+            if is_result || self.line.output.json {
                 let name = || archived.entry.file.clone();
                 self.screen.data_of("pruned_backup", name, members)?;
             }

@@ -3,11 +3,12 @@
 use serde_json::json;
 
 use crate::api::{Limits, Outcomes, Request};
-use crate::cli::args::check::CheckArgs;
-use crate::cli::args::job::ResumeArgs;
 use crate::cli::config::Purpose;
+use crate::cli::flags::check::CheckArgs;
+use crate::cli::flags::job::ResumeArgs;
 use crate::cli::render::clean;
 use crate::cli::run::backup::inactive;
+use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, choose};
 use crate::cli::run::{Done, Run, unfinished};
@@ -18,14 +19,12 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::job::Verdict;
 use crate::model::{Key, Selector};
-use crate::weaviate::{Index, Replicas};
+use crate::weaviate::Index;
 
 pub(super) async fn run(run: &Run, args: &CheckArgs) -> Result<Done> {
-    let limits = Limits {
-        retry_for: (!args.retry_for.is_zero()).then_some(args.retry_for),
-        replicas: run.replicas(Replicas::default())?,
-        ..Limits::default()
-    };
+    let mut limits =
+        Limits::default().retry_for((!args.retry_for.is_zero()).then_some(args.retry_for));
+    replace_nodes(&mut limits.replicas.node_urls, &args.node_url)?;
     if args.repair {
         repair(run, args, limits).await
     } else {
@@ -64,7 +63,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let mut damaged = Vec::new();
     for options in options(&session, &ends, args).await? {
         let name = options.collection.as_str();
-        let (screen, is_json) = (&run.screen, run.invocation.cli.output.json);
+        let (screen, is_json) = (&run.screen, run.line.output.json);
         let on_miss = |key: &Key, index: &Index| {
             if is_json {
                 screen.data_of("unfindable", String::new, miss_line(name, key, index))?;

@@ -4,13 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cli::args::added_commands::AddedCommand;
-use crate::cli::args::backups::destination;
-use crate::cli::args::machines::{CheckpointFlags, PartitionFlags};
-use crate::cli::args::tools::JobsCommand;
-use crate::cli::args::{Command, CommandLine, Environment};
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::job_commands::JobsCommand;
+use crate::cli::flags::{Command, CommandLine, Environment};
 use crate::cli::run::{Run, connect};
-use crate::commands::request::{Partition, Task};
 use crate::commands::{self, Entry};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
@@ -23,14 +20,12 @@ pub(super) struct JobPlace(pub Option<Arc<Checkpoint>>);
 impl JobPlace {
     /// Sends no request.
     pub fn open(line: &CommandLine, environment: &Environment) -> Result<Self> {
-        let flags: Option<CheckpointFlags> =
-            line.given("checkpoint").map(|_| line.added()).transpose()?;
-        let Some(typed) = flags.and_then(|flags| flags.checkpoint) else {
+        let Some(typed) = line.command.checkpoint() else {
             return Ok(JobPlace(None));
         };
-        let place = commands::absolute(&destination(&typed)?)?;
-        let home = connect::state_dir(&line.invocation, environment)?;
-        let scratch = match line.invocation.is_dry_run() {
+        let place = commands::absolute(&destination(typed)?)?;
+        let home = connect::state_dir(&line.globals, environment)?;
+        let scratch = match line.command.is_dry_run() {
             true => std::env::temp_dir(),
             false => home.join("scratch"),
         };
@@ -42,7 +37,7 @@ impl JobPlace {
     pub fn path(&self, line: &CommandLine, environment: &Environment) -> Result<PathBuf> {
         match &self.0 {
             Some(checkpoint) => Ok(checkpoint.path().to_owned()),
-            None => connect::state_dir(&line.invocation, environment),
+            None => connect::state_dir(&line.globals, environment),
         }
     }
 
@@ -51,20 +46,16 @@ impl JobPlace {
         let Some(checkpoint) = &self.0 else {
             return Ok(Vec::new());
         };
-        let id = match &line.invocation.cli.command {
-            Command::Jobs(JobsCommand::Show(args)) => Some(&args.id),
-            Command::Jobs(JobsCommand::Watch(args)) => args.id.as_ref(),
-            Command::Jobs(JobsCommand::Resume(args)) => Some(&args.id),
-            Command::Jobs(JobsCommand::Cancel(args)) => Some(&args.id),
-            Command::Jobs(_) => None,
+        let id = match &line.command {
+            Command::Jobs(JobsCommand::Finish(args)) => {
+                checkpoint.fetch(&commands::log_of_whole(&args.run_id))?;
+                return Ok(Vec::new());
+            }
+            Command::Jobs(command) => command.id(),
             // A task knows its logs.
-            _ if line.given("partition").is_some() => return Ok(Vec::new()),
+            command if command.partition().is_some() => return Ok(Vec::new()),
             _ => return commands::fetch(checkpoint, &checkpoint.plain_logs()?),
         };
-        if let Some(AddedCommand::Finish(args)) = &line.added_command {
-            checkpoint.fetch(&commands::log_of_whole(&args.run_id))?;
-            return Ok(Vec::new());
-        }
         let logs = [
             checkpoint.plain_logs()?,
             commands::logs_of_wholes(checkpoint)?,
@@ -97,20 +88,6 @@ impl Run {
             self.screen.event(&Event::Warning(&error.to_string()));
         }
         Ok(())
-    }
-
-    /// What `--partition` and `--run-id` say.
-    pub(super) fn partition(&self) -> Result<Option<Partition>> {
-        if self.line.given("partition").is_none() {
-            return Ok(None);
-        }
-        let flags: PartitionFlags = self.line.added()?;
-        let both = flags.partition.zip(flags.run_id);
-        Ok(both.map(|((index, count), run_id)| Partition {
-            run_id,
-            count,
-            task: Task::Share(index),
-        }))
     }
 
     /// Refuses an archive that only this process has.

@@ -2,8 +2,9 @@
 
 use crate::api::{ClearOptions, Limits, Request};
 use crate::archive::encryption::keyring;
-use crate::cli::args::collections::{ClearArgs, ClearMethod as MethodArg, RmArgs};
 use crate::cli::config::Purpose;
+use crate::cli::flags::clear::{ClearArgs, ClearMethod as MethodArg};
+use crate::cli::flags::collections::RmArgs;
 use crate::cli::protect::refuse_protected;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{Done, Run};
@@ -14,7 +15,7 @@ use crate::model::CollectionName;
 pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
     let names = unprotected(&args.names, &ends.main.protect)?;
-    let mut session = run.session(&args.tuning, &args.resume)?;
+    let mut session = run.session(&args.job.tuning, &args.resume)?;
     run.look_first(&mut session, args.force || args.resume.resume);
     let backup_to = args.backup_folder()?;
     let encrypt_to = backup_to.as_ref().map(|_| run.encrypt_to());
@@ -25,7 +26,7 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
             .with_kept("nothing was changed")
             .with_hint("pass the private key with --decrypt-with"));
     }
-    let is_append_only = backup_to.is_some() && super::backup::is_append_only(run, &ends, true)?;
+    let is_append_only = backup_to.is_some() && (args.append_only || run.profile()?.append_only);
     let options = |name| ClearOptions {
         delete_schema: args.delete_schema,
         method: match args.method {
@@ -43,7 +44,7 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
         block_writes: args.block_writes,
         ..ClearOptions::new(name)
     };
-    let limits = run.limits(&args.tuning, Limits::default())?;
+    let limits = run.limits(&args.job, Limits::default())?;
     let mut request = Request::clear(names.into_iter().map(options)).limits(limits);
     request.is_forced = args.force;
     run.carry_out(&session, &ends, request).await

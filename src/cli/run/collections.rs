@@ -4,17 +4,17 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::super::args::added::DefinitionFlags;
-use super::super::args::collections::{ColCommand, CreateArgs, LsArgs, ShowArgs};
 use super::super::config::Purpose;
 use super::ends::{copy, diff, verify};
-use super::{Done, Run, backup, clear, restore};
+use super::{Done, Run, backup, check, clear, restore};
+use crate::cli::flags::collections::{ColCommand, CreateArgs, LsArgs, ShowArgs};
 use crate::cli::render::render_plan;
 use crate::commands;
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::model::is_meant;
 use crate::model::{CollectionName, Definition};
+use crate::storage::Destination;
 
 pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
     match command {
@@ -28,6 +28,7 @@ pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
         ColCommand::Verify(args) => verify::verify(run, args).await,
         ColCommand::Copy(args) => copy::run(run, args).await,
         ColCommand::Diff(args) => diff::diff(run, args).await,
+        ColCommand::Check(args) => check::run(run, args).await,
     }
 }
 
@@ -88,7 +89,7 @@ async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
         let is_there = |name: &CollectionName| is_meant(pattern, name.as_str());
         !names.iter().any(is_there)
     });
-    let output = &run.invocation.cli.output;
+    let output = &run.line.output;
     let columns = match (output.json, output.verbose) {
         (true, _) => &JSON_MEMBERS[..],
         (false, 0) => &COLUMNS[..4],
@@ -127,7 +128,7 @@ async fn show(run: &Run, args: &ShowArgs) -> Result<Done> {
             json!({"collection": definition["class"], "definition": definition}),
         )?;
         // Standard output stays a file for `col create`. The summary comes last, where a terminal still shows it.
-        let output = &run.invocation.cli.output;
+        let output = &run.line.output;
         if !output.json && !output.quiet {
             let stderr = run.screen.stderr();
             stderr.line(&render_plan(&summary, stderr.paint()));
@@ -137,7 +138,7 @@ async fn show(run: &Run, args: &ShowArgs) -> Result<Done> {
 }
 
 /// A definition without properties.
-fn definition_of(name: &CollectionName, args: &DefinitionFlags) -> Result<Definition> {
+fn definition_of(name: &CollectionName, args: &CreateArgs) -> Result<Definition> {
     let mut definition =
         json!({"class": name.as_str(), "vectorizer": args.vectorizer.as_deref().unwrap_or("none")});
     if let Some(factor) = args.replication_factor {
@@ -158,11 +159,11 @@ async fn create(run: &Run, args: &CreateArgs) -> Result<Done> {
         .map(CollectionName::parse)
         .transpose()?;
     if let Some(name) = name.as_ref().filter(|_| args.file.is_empty()) {
-        let wanted = definition_of(name, &run.line.added()?)?;
+        let wanted = definition_of(name, args)?;
         commands::create_defined(&session, &connection, wanted, None).await?;
         return Ok(Done::default());
     }
-    let source = args.source()?;
+    let source = Destination::parse(&args.file)?;
     let word = source.path().display().to_string();
     let found = run.find_archives(&[word], args.from.as_deref()).await?;
     let source = found.first().map_or(source.path(), Path::new);

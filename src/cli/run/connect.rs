@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use super::super::args::ends::TargetArgs;
-use super::super::args::{Environment, Invocation};
 use super::super::config::secrets::Credential;
 use super::super::config::{self, OfJob, Origin, Purpose, Request, Settings, Sourced, places};
+use crate::cli::flags::servers::TargetArgs;
+use crate::cli::flags::{Environment, Globals};
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Reached, StoreKind};
 use crate::weaviate::Connection;
@@ -19,8 +19,6 @@ pub(super) struct Connected {
     pub is_default: bool,
     /// What a job records about the connection.
     pub reached: Reached,
-    /// The name of the profile in use.
-    pub profile: Option<String>,
     /// Names that the profile protects.
     pub protect: Vec<String>,
     /// Warnings for the user, one sentence fragment each.
@@ -29,21 +27,18 @@ pub(super) struct Connected {
 
 /// The connection for a command with this purpose, which the profile may forbid. `job` is the resumed job, if any.
 pub(super) fn connect(
-    invocation: &Invocation,
+    globals: &Globals,
     environment: &Environment,
     purpose: Purpose,
     job: Option<&OfJob>,
 ) -> Result<Connected> {
-    connected(settings(invocation, environment, purpose, job)?)
+    connected(settings(globals, environment, purpose, job)?)
 }
 
 /// The connection for a command that only reads, if it needs no question and no message. A key that comes from a command
 /// may need a passphrase.
-pub(super) fn connect_quietly(
-    invocation: &Invocation,
-    environment: &Environment,
-) -> Option<Connection> {
-    let settings = settings(invocation, environment, Purpose::Read, None).ok()?;
+pub(super) fn connect_quietly(globals: &Globals, environment: &Environment) -> Option<Connection> {
+    let settings = settings(globals, environment, Purpose::Read, None).ok()?;
     let key = settings.credential.as_ref().map(|key| &key.value);
     if matches!(key, Some(Credential::Command(_))) {
         return None;
@@ -57,7 +52,6 @@ fn connected(settings: Settings) -> Result<Connected> {
         connection: settings.connect()?,
         origin: settings.url.origin.to_string(),
         is_default: settings.url.origin == Origin::Default,
-        profile: settings.profile.map(|profile| profile.value),
         protect: settings.protect,
         warnings: settings.warnings,
     })
@@ -74,17 +68,17 @@ pub(super) struct Named<'a> {
 }
 
 impl Named<'_> {
-    pub fn connect(&self, invocation: &Invocation, environment: &Environment) -> Result<Connected> {
-        let mut invocation = invocation.clone();
+    pub fn connect(&self, globals: &Globals, environment: &Environment) -> Result<Connected> {
+        let mut globals = globals.clone();
         let mut environment = environment.clone();
         let target = self.target;
         if self.profile.is_some() || target.target_url.is_some() {
             environment = environment
                 .without_server()
                 .without(|name| name == "ELYSIACTL_URL");
-            forget_server(&mut invocation);
+            forget_server(&mut globals);
         }
-        let args = &mut invocation.cli.connection;
+        let args = &mut globals.connection;
         if let Some(profile) = self.profile {
             args.profile = Some(profile.to_owned());
         }
@@ -95,14 +89,14 @@ impl Named<'_> {
         if target.target_api_key_file.is_some() || target.target_token_file.is_some() {
             args.api_key_file.clone_from(&target.target_api_key_file);
             args.token_file.clone_from(&target.target_token_file);
-            invocation.variables.remove("api-key-file");
-            invocation.variables.remove("token-file");
+            globals.variables.remove("api-key-file");
+            globals.variables.remove("token-file");
         }
         if target.target_client_cert.is_some() {
             args.client_cert.clone_from(&target.target_client_cert);
             args.client_key.clone_from(&target.target_client_key);
         }
-        let connected = connect(&invocation, &environment, self.purpose, None)?;
+        let connected = connect(&globals, &environment, self.purpose, None)?;
         match (self.profile, connected.is_default) {
             (Some(profile), true) => Err(Error::new(
                 Kind::Usage,
@@ -130,11 +124,11 @@ const SERVER_FLAGS: [&str; 8] = [
 ];
 
 /// A key must not be sent to a server that it does not belong to.
-fn forget_server(invocation: &mut Invocation) {
+fn forget_server(globals: &mut Globals) {
     for flag in SERVER_FLAGS {
-        invocation.variables.remove(flag);
+        globals.variables.remove(flag);
     }
-    let args = &mut invocation.cli.connection;
+    let args = &mut globals.connection;
     (args.url, args.grpc_url, args.profile) = (None, None, None);
     (args.api_key_file, args.token_file) = (None, None);
     (args.client_cert, args.client_key) = (None, None);
@@ -142,8 +136,8 @@ fn forget_server(invocation: &mut Invocation) {
 }
 
 /// The first typed flag that is about a server.
-pub(super) fn typed_server_flag(invocation: &Invocation) -> Option<&'static str> {
-    let args = &invocation.cli.connection;
+pub(super) fn typed_server_flag(globals: &Globals) -> Option<&'static str> {
+    let args = &globals.connection;
     let is_given = [
         args.url.is_some(),
         args.grpc_url.is_some(),
@@ -157,41 +151,37 @@ pub(super) fn typed_server_flag(invocation: &Invocation) -> Option<&'static str>
     let typed = SERVER_FLAGS
         .into_iter()
         .zip(is_given)
-        .filter(|(flag, is_given)| *is_given && !invocation.variables.contains_key(*flag));
+        .filter(|(flag, is_given)| *is_given && !globals.variables.contains_key(*flag));
     typed.map(|(flag, _)| flag).next()
 }
 
 fn settings(
-    invocation: &Invocation,
+    globals: &Globals,
     environment: &Environment,
     purpose: Purpose,
     job: Option<&OfJob>,
 ) -> Result<Settings> {
-    let args = &invocation.cli.connection;
+    let args = &globals.connection;
     config::resolve(Request {
         args,
-        variables: &invocation.variables,
+        variables: &globals.variables,
         environment,
         purpose,
         job,
     })
 }
 
-fn places(invocation: &Invocation, environment: &Environment) -> Result<Sourced<PathBuf>> {
-    let origin = match invocation.variables.get("state-dir") {
+fn places(globals: &Globals, environment: &Environment) -> Result<Sourced<PathBuf>> {
+    let origin = match globals.variables.get("state-dir") {
         Some(variable) => Origin::Environment(variable.clone()),
         None => Origin::Flag("state-dir"),
     };
-    places::state_dir(
-        invocation.cli.connection.state_dir.as_deref(),
-        origin,
-        environment,
-    )
+    places::state_dir(globals.connection.state_dir.as_deref(), origin, environment)
 }
 
 /// The state directory.
-pub(super) fn state_dir(invocation: &Invocation, environment: &Environment) -> Result<PathBuf> {
-    places(invocation, environment).map(|found| found.value)
+pub(super) fn state_dir(globals: &Globals, environment: &Environment) -> Result<PathBuf> {
+    places(globals, environment).map(|found| found.value)
 }
 
 /// `ELYSIACTL_JOURNAL_STORE=file` selects another journal format, in case sled fails.
@@ -202,11 +192,15 @@ pub(super) fn journal_store(environment: &Environment) -> Result<StoreKind> {
 }
 
 /// Every setting with its value and origin, without secrets.
-pub(super) fn show(invocation: &Invocation, environment: &Environment) -> Result<Vec<Vec<String>>> {
-    let settings = settings(invocation, environment, Purpose::Read, None)?;
-    let mut rows = config::settings_rows(&settings, places(invocation, environment).ok().as_ref());
+pub(super) fn show(
+    globals: &Globals,
+    environment: &Environment,
+    is_append_only: bool,
+) -> Result<Vec<Vec<String>>> {
+    let settings = settings(globals, environment, Purpose::Read, None)?;
+    let mut rows = config::settings_rows(&settings, places(globals, environment).ok().as_ref());
     if let Some(name) = settings.profile.map(|profile| profile.value)
-        && config::profile::is_append_only(&name, environment)?
+        && is_append_only
     {
         let origin = Origin::Profile(name).to_string();
         rows.push(["append-only".to_owned(), "yes".to_owned(), origin]);

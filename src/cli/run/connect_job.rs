@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 
 use secrecy::SecretString;
 
-use super::super::args::globals::HeaderArg;
-use super::super::args::{Environment, Invocation};
 use super::super::config::address::Address;
 use super::super::config::secrets::Header;
 use super::super::config::{KeyScope, OfJob, Purpose};
 use super::connect::{self, Connected};
+use crate::cli::flags::globals::HeaderArg;
+use crate::cli::flags::{Environment, Globals};
 use crate::commands::Endpoint;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{KeyFrom, Reached};
@@ -32,13 +32,13 @@ const FLAGS: [&str; 9] = [
 ];
 
 pub(super) fn connect(
-    invocation: &Invocation,
+    globals: &Globals,
     environment: &Environment,
     job: &Endpoint,
     purpose: Purpose,
 ) -> Result<Connected> {
     let mut run = Reconnection {
-        invocation: invocation.clone(),
+        globals: globals.clone(),
         environment: environment.clone(),
         job: OfJob {
             id: job.id.to_string(),
@@ -52,11 +52,11 @@ pub(super) fn connect(
         (None, Some(address)) => run.reach_address(address)?,
         (None, None) => {}
     }
-    connect::connect(&run.invocation, &run.environment, purpose, Some(&run.job))
+    connect::connect(&run.globals, &run.environment, purpose, Some(&run.job))
 }
 
 struct Reconnection {
-    invocation: Invocation,
+    globals: Globals,
     environment: Environment,
     job: OfJob,
 }
@@ -68,12 +68,8 @@ impl Reconnection {
         let headers_of_environment = self.forget_variables();
         self.keep_profile(reached)?;
         let is_moved = self.keep_address(reached)?;
-        if self.invocation.cli.connection.ca_cert.is_none() {
-            self.invocation
-                .cli
-                .connection
-                .ca_cert
-                .clone_from(&reached.ca_cert);
+        if self.globals.connection.ca_cert.is_none() {
+            self.globals.connection.ca_cert.clone_from(&reached.ca_cert);
             self.job.flags.insert("ca-cert");
         }
         let mut variable = None;
@@ -94,10 +90,10 @@ impl Reconnection {
     fn forget_variables(&mut self) -> Option<Vec<HeaderArg>> {
         let mut headers = None;
         for flag in FLAGS {
-            if self.invocation.variables.remove(flag).is_none() {
+            if self.globals.variables.remove(flag).is_none() {
                 continue;
             }
-            let args = &mut self.invocation.cli.connection;
+            let args = &mut self.globals.connection;
             match flag {
                 "url" => args.url = None,
                 "grpc-url" => args.grpc_url = None,
@@ -114,7 +110,7 @@ impl Reconnection {
     }
 
     fn keep_profile(&mut self, reached: &Reached) -> Result<()> {
-        let args = &mut self.invocation.cli.connection;
+        let args = &mut self.globals.connection;
         if let Some(typed) = args
             .profile
             .as_ref()
@@ -141,7 +137,7 @@ impl Reconnection {
 
     /// True if the user typed another address.
     fn keep_address(&mut self, reached: &Reached) -> Result<bool> {
-        let args = &mut self.invocation.cli.connection;
+        let args = &mut self.globals.connection;
         let is_moved = match &args.url {
             None => {
                 args.url = Some(reached.url.clone());
@@ -159,7 +155,7 @@ impl Reconnection {
 
     /// Returns the variable with the key, if the key comes from the environment.
     fn keep_key(&mut self, reached: &Reached, allowed: &KeyScope) -> Result<Option<String>> {
-        let args = &mut self.invocation.cli.connection;
+        let args = &mut self.globals.connection;
         if args.api_key_file.is_some() || args.token_file.is_some() {
             return Ok(None);
         }
@@ -204,7 +200,7 @@ impl Reconnection {
     }
 
     fn keep_headers(&mut self, reached: &Reached, of_environment: Vec<HeaderArg>) -> Result<()> {
-        let mut known = self.invocation.cli.connection.headers.clone();
+        let mut known = self.globals.connection.headers.clone();
         let mut names = Vec::new();
         for typed in &known {
             names.push(Header::parse(&typed.0)?.name.to_ascii_lowercase());
@@ -237,12 +233,12 @@ impl Reconnection {
                 }
             }
         }
-        self.invocation.cli.connection.headers = known;
+        self.globals.connection.headers = known;
         Ok(())
     }
 
     fn keep_client_certificate(&mut self, reached: &Reached) {
-        let args = &mut self.invocation.cli.connection;
+        let args = &mut self.globals.connection;
         if args.client_cert.is_none() && args.client_key.is_none() {
             args.client_cert.clone_from(&reached.client_cert);
             args.client_key.clone_from(&reached.client_key);
@@ -252,8 +248,8 @@ impl Reconnection {
 
     /// For a job of an earlier version, which recorded only its address.
     fn reach_address(&mut self, address: &str) -> Result<()> {
-        let args = &mut self.invocation.cli.connection;
-        let variable = self.invocation.variables.get("url").map(String::as_str);
+        let args = &mut self.globals.connection;
+        let variable = self.globals.variables.get("url").map(String::as_str);
         if args.url.is_some() && variable.is_none() {
             return Ok(());
         }
@@ -277,7 +273,7 @@ impl Reconnection {
             )));
         }
         args.url = Some(address.to_owned());
-        self.invocation.variables.remove("url");
+        self.globals.variables.remove("url");
         self.job.flags.insert("url");
         Ok(())
     }

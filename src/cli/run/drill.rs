@@ -9,10 +9,8 @@ use serde_json::{Value, json};
 
 use crate::api::{Limits, Request};
 use crate::catalog::DrillMark;
-use crate::cli::args::added::DrillAgeFlags;
-use crate::cli::args::added_commands::DrillArgs;
-use crate::cli::args::backups::destination;
 use crate::cli::config::Purpose;
+use crate::cli::flags::backups::{DrillArgs, destination};
 use crate::cli::numbers;
 use crate::cli::render::render_table;
 use crate::cli::run::request::Connections;
@@ -61,7 +59,7 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
         })
     });
     let work = Work::Drill(groups.await?);
-    let mut request = Request::new(work, run.limits(&args.tuning, Limits::default())?);
+    let mut request = Request::new(work, run.tuned(&args.tuning, Limits::default()));
     request.selector = Some(selector);
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let session = run.session(&args.tuning, &args.resume)?;
@@ -74,7 +72,7 @@ impl Run {
         if let Some(metrics) = self.screen.metrics() {
             results.iter().for_each(|it| metrics.drilled(&it.mark));
         }
-        let output = &self.invocation.cli.output;
+        let output = &self.line.output;
         if output.json {
             let print = |it: &DrillResult| self.screen.data_of("drill", String::new, line(it));
             return results.iter().try_for_each(print);
@@ -171,9 +169,8 @@ pub(super) struct RequiredDrills {
 }
 
 impl RequiredDrills {
-    pub async fn read(run: &Run, session: &Session, from: &Path) -> Result<Self> {
-        let args: DrillAgeFlags = run.line.added()?;
-        let (max_age, mut drills) = (args.max_drill_age, Drills::default());
+    pub async fn read(max_age: Option<Duration>, session: &Session, from: &Path) -> Result<Self> {
+        let mut drills = Drills::default();
         if max_age.is_some() {
             let (session, from) = (session.clone(), from.to_owned());
             drills.0 = apart(move || commands::list_drills(&session, &from)).await?;

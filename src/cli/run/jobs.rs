@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::super::args::added::JobsResumeFlags;
-use super::super::args::added_commands::FinishArgs;
-use super::super::args::job::ResumeArgs;
-use super::super::args::restore::RestoreArgs;
-use super::super::args::tools::{
-    JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs, JobsResumeArgs,
-};
 use super::super::config::Purpose;
 use super::super::render::render_table;
 use super::request::Connections;
 use super::{Done, Run, connect};
 use crate::api::{Limits, Request};
+use crate::cli::flags::job::ResumeArgs;
+use crate::cli::flags::job_commands::{
+    FinishArgs, JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs, JobsResumeArgs,
+    LaterRunFlags,
+};
+use crate::cli::flags::restore::RestoreArgs;
+use crate::cli::run::replicas::replace_nodes;
 use crate::commands::request::{Task, Work};
 use crate::commands::run::{RunState, RunStatus};
 use crate::commands::{self, Endpoint, Entry, Recorded, Session};
@@ -33,6 +33,7 @@ pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
         JobsCommand::Resume(args) => resume(run, args).await,
         JobsCommand::Cancel(args) => cancel(run, args).await,
         JobsCommand::Prune(args) => prune(run, args),
+        JobsCommand::Finish(args) => finish(run, args).await,
     }
 }
 
@@ -42,7 +43,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     let is_shown = |status: &str| !args.unfinished || !matches!(status, "done" | "failed");
     let jobs = all.iter().filter(|job| is_shown(commands::status(job)));
     runs.retain(|it| !args.unfinished || it.status(&all) != RunStatus::Done);
-    if run.invocation.cli.output.json {
+    if run.line.output.json {
         for job in jobs {
             run.screen.data_of("job", String::new, members(job))?;
         }
@@ -202,7 +203,7 @@ fn reconnect(
     purpose: Purpose,
     source: Option<(&Endpoint, Purpose)>,
 ) -> Result<Connections> {
-    if let Some(flag) = connect::typed_server_flag(&run.invocation).filter(|_| source.is_some()) {
+    if let Some(flag) = connect::typed_server_flag(&run.line.globals).filter(|_| source.is_some()) {
         let message = format!(
             "--{flag} is ambiguous: job {} is a copy and has two servers",
             main.id
@@ -232,50 +233,62 @@ fn reconnect_for(run: &Run, recorded: &Recorded) -> Result<Connections> {
     Ok(ends)
 }
 
-async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
-    let added: JobsResumeFlags = run.line.added()?;
+fn later_session(run: &Run, flags: &LaterRunFlags, restart: bool) -> Result<Session> {
     let wish = ResumeArgs {
-        resume: !added.restart,
-        restart: added.restart,
-        moved: args.moved,
+        resume: !restart,
+        restart,
+        moved: flags.moved,
     };
-    let session = run.session(&args.tuning, &wish)?;
+    run.session(&flags.job.tuning, &wish)
+}
+
+/// Carries out a recorded request with the limits of this command line.
+async fn run_again(
+    run: &Run,
+    flags: &LaterRunFlags,
+    session: &Session,
+    ends: &Connections,
+    mut recorded: Recorded,
+) -> Result<Done> {
+    let request = &mut recorded.request;
+    request.limits = run.limits(&flags.job, request.limits.clone())?;
+    request.limits.resume_within = flags.resume_within.unwrap_or(request.limits.resume_within);
+    let runner = run.runner(session, ends, request)?;
+    run.done(runner.run_recorded(&recorded).await)
+}
+
+async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
+    let session = later_session(run, &args.later, args.restart)?;
     let mut recorded = Entry::find(&session.state, &args.id)?.to_resume(&session.state)?;
     let ends = reconnect_for(run, &recorded)?;
     let request = &mut recorded.request;
-    if added.restart
+    if args.restart
         && matches!(&request.work, Work::Copy(all) if all.iter().any(|it| it.reshape_hash.is_some()))
     {
         let message = "the job has not recorded its changes to the definition, so it cannot start over by its id";
         return Err(Error::new(Kind::Usage, message)
             .with_hint("run `elysiactl col copy` again with --restart"));
     }
-    if run.line.given("no_wait_for_index").is_some()
+    if args.no_wait_for_index
         && matches!(&request.work, Work::Copy(all) if all.iter().any(|it| it.switch_alias.is_some()))
     {
         let message = "the job switches an alias, so it must wait for the index";
         return Err(Error::new(Kind::Usage, message).with_hint("leave --no-wait-for-index out"));
     }
-    let replacements = run.replacements(&added.use_archive, None).await?;
+    let replacements = run.replacements(&args.use_archive, None).await?;
     if !replacements.is_empty() {
         commands::use_other_archives(&session, &recorded.main.id, request, &replacements)?;
     }
-    request.limits = run.limits(&args.tuning, request.limits.clone())?;
-    request.limits.resume_within = added.resume_within.unwrap_or(request.limits.resume_within);
+    request.limits.skips_index_wait |= args.no_wait_for_index;
+    replace_nodes(&mut request.limits.target_node_urls, &args.target_node_url)?;
     // The first command has not confirmed what a restart deletes.
-    request.is_forced = added.force || request.is_forced && recorded.is_trusted && !added.restart;
-    let runner = run.runner(&session, &ends, request)?;
-    run.done(runner.run_recorded(&recorded).await)
+    request.is_forced = args.force || request.is_forced && recorded.is_trusted && !args.restart;
+    run_again(run, &args.later, &session, &ends, recorded).await
 }
 
 /// `jobs finish`, with the request and the connection that the tasks have recorded.
-pub(super) async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
-    let wish = ResumeArgs {
-        resume: true,
-        restart: false,
-        moved: args.moved,
-    };
-    let session = run.session(&args.tuning, &wish)?;
+async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
+    let session = later_session(run, &args.later, false)?;
     let Some(job) = session.state.jobs()?.pop() else {
         let message = format!(
             "no task has started a job with the run id `{}`",
@@ -292,20 +305,18 @@ pub(super) async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
         .partition
         .iter_mut()
         .for_each(|it| it.task = Task::Finish);
-    request.limits = run.limits(&args.tuning, request.limits.clone())?;
-    request.limits.resume_within = args.resume_within.unwrap_or(request.limits.resume_within);
-    let runner = run.runner(&session, &ends, request)?;
-    run.done(runner.run_recorded(&recorded).await)
+    run_again(run, &args.later, &session, &ends, recorded).await
 }
 
 /// `col restore --retry-rejects`, with the connection that the earlier job has recorded.
 pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Result<Done> {
-    let session = run.session(&args.tuning, &args.resume)?;
+    let session = run.session(&args.job.tuning, &args.resume)?;
     let id = commands::find_job(&session.state, id)?;
-    let options = commands::options_for_rejects(&session, &id, args.force_schema)?;
+    let options = commands::options_for_rejects(&session, &id, args.definition.force_schema)?;
     let job = commands::state_of_job(&session.state, &id)?;
     let ends = reconnect_for(run, &Recorded::of_job(&session.state, &job)?)?;
-    let request = Request::restore(options).limits(run.limits(&args.tuning, Limits::default())?);
+    let mut request = Request::restore(options).limits(run.limits(&args.job, Limits::default())?);
+    request.limits.skips_index_wait = args.write.no_wait_for_index;
     run.carry_out(&session, &ends, request).await
 }
 

@@ -1,7 +1,7 @@
 //! The keys of a command, from its flags or its profile; `key new` and `backups rekey`.
 
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use secrecy::ExposeSecret as _;
 use serde_json::json;
@@ -9,14 +9,9 @@ use serde_json::json;
 use super::{Done, Run};
 use crate::api::Outcomes;
 use crate::archive::encryption::{PrivateKey, Recipients, keyring};
-use crate::cli::args::Command;
-use crate::cli::args::added_commands::AddedCommand;
-use crate::cli::args::backups::destination;
-use crate::cli::args::collections::ColCommand;
-use crate::cli::args::keys::RekeyArgs;
-use crate::cli::args::tools::JobsCommand;
-use crate::cli::args::values::expand_some;
-use crate::cli::config::{self, KeySettings};
+use crate::cli::flags::backups::{RekeyArgs, destination};
+use crate::cli::flags::keys::KeySettings;
+use crate::cli::flags::values::expand_some;
 use crate::commands::request::EncryptTo;
 use crate::commands::{self, Outcome, Scope, apart};
 use crate::count::counted;
@@ -24,65 +19,40 @@ use crate::disk;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 
+/// A flag replaces the profile's setting. A typed passphrase replaces its recipients, too.
+fn over(mut typed: KeySettings, profile: KeySettings) -> KeySettings {
+    if typed.encrypt_to.is_empty() && typed.passphrase_file.is_none() {
+        typed.encrypt_to = profile.encrypt_to;
+    }
+    if typed.decrypt_with.is_empty() {
+        typed.decrypt_with = profile.decrypt_with;
+    }
+    typed.passphrase_file = typed.passphrase_file.or(profile.passphrase_file);
+    typed.index_key = typed.index_key.or(profile.index_key);
+    typed
+}
+
 impl Run {
-    fn profile_keys(&self) -> Result<KeySettings> {
-        Ok(match &self.invocation.cli.command {
-            // A job continues with the profile of its first run.
-            Command::Jobs(_) if self.resumed.profile.is_none() => KeySettings::default(),
-            Command::Jobs(_) => config::keys(self.resumed.profile.as_deref(), &self.environment)?,
-            _ => {
-                let name = self.invocation.cli.connection.profile.as_deref();
-                config::keys(name, &self.environment)?
-            }
-        })
-    }
-
     fn key_settings(&self) -> Result<KeySettings> {
-        Ok(self.over(self.profile_keys()?))
-    }
-
-    /// A flag replaces the profile's setting. A typed passphrase replaces its recipients, too.
-    fn over(&self, profile: KeySettings) -> KeySettings {
-        let paths = |id| {
-            Some(Vec::from_iter(
-                self.line.given(id)?.into_iter().map(PathBuf::from),
-            ))
-        };
-        let path = |id| paths(id).and_then(|mut all| all.pop());
-        let text = |it: std::ffi::OsString| it.to_string_lossy().into_owned();
-        let typed = self.line.given("encrypt_to");
-        KeySettings {
-            encrypt_to: match typed {
-                Some(typed) => typed.into_iter().map(text).collect(),
-                None if path("passphrase_file").is_some() => Vec::new(),
-                None => profile.encrypt_to,
-            },
-            passphrase_file: path("passphrase_file").or(profile.passphrase_file),
-            decrypt_with: paths("decrypt_with").unwrap_or(profile.decrypt_with),
-            index_key: path("index_key").or(profile.index_key),
-        }
+        let typed = self.line.command.keys().unwrap_or_default();
+        Ok(over(typed, self.profile()?.keys))
     }
 
     /// Fills the keyring, if the command may open archives.
     pub(super) fn load_keys(&self) -> Result<()> {
-        match &self.invocation.cli.command {
-            _ if matches!(self.line.added_command, Some(AddedCommand::Check(_))) => Ok(()),
-            Command::Col(ColCommand::Ls(_) | ColCommand::Show(_)) => Ok(()),
-            Command::Col(ColCommand::Rm(_) | ColCommand::Copy(_)) => Ok(()),
-            Command::Col(_) | Command::Jobs(JobsCommand::Resume(_)) => {
-                // A mistake in the profile is reported by a command that connects.
-                load(&self.over(self.profile_keys().unwrap_or_default()))
-            }
-            _ => Ok(()),
-        }
+        let Some(typed) = self.line.command.keys() else {
+            return Ok(());
+        };
+        // A mistake in the profile is reported by a command that connects.
+        load(&over(typed, self.profile().unwrap_or_default().keys))
     }
 
     /// Who can decrypt new archives; `None` if no key is configured.
     pub(super) fn encrypt_to(&self) -> Result<Option<EncryptTo>> {
         let settings = self.key_settings()?;
         let keys = expand_some(&settings.encrypt_to, "recipients")?;
-        let is_typed = |id| self.line.given(id).is_some();
-        if is_typed("encrypt_to") && is_typed("passphrase_file") {
+        let typed = self.line.command.keys().unwrap_or_default();
+        if !typed.encrypt_to.is_empty() && typed.passphrase_file.is_some() {
             let message =
                 "an archive is encrypted either with --encrypt-to or with --passphrase-file";
             return Err(Error::new(Kind::Usage, message).with_hint(
@@ -91,7 +61,7 @@ impl Run {
         }
         if keys.is_empty() && settings.passphrase_file.is_none() {
             let message = "--index-key is for encrypted archives";
-            return match is_typed("index_key") {
+            return match typed.index_key.is_some() {
                 true => Err(Error::new(Kind::Usage, message).with_hint("pass --encrypt-to, too")),
                 false => Ok(None),
             };
@@ -146,7 +116,6 @@ pub(super) fn new_key(run: &Run, path: &Path) -> Result<Done> {
 
 pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
     let settings = run.key_settings()?;
-    load(&settings)?;
     let keys = expand_some(&settings.encrypt_to, "recipients")?;
     let recipients = match settings.passphrase_file {
         _ if !keys.is_empty() => Recipients::of_keys(&keys)?,
@@ -157,8 +126,7 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
             ));
         }
     };
-    let mut session = run.looking_session()?;
-    session.is_dry_run = args.dry_run;
+    let session = run.looking_session()?;
     let from = destination(&args.scope.from)?;
     let scope = Scope {
         collections: args.scope.collections.clone(),

@@ -40,14 +40,14 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::args::added_commands::AddedCommand;
-use super::args::job::{ResumeArgs, TuningArgs};
-use super::args::keys::KeyCommand;
-use super::args::{self, Command, CommandLine, Environment, Invocation, Refusal, env_file};
-use super::config::Purpose;
+use super::config::profile::ProfileSettings;
+use super::config::{Purpose, named_profile};
 use super::exit::ExitCode;
 use super::output::ColorChoice;
 use super::screen::{Screen, Settings, Streams, end_early};
+use crate::cli::flags::job::{ResumeArgs, TuningArgs};
+use crate::cli::flags::keys::KeyCommand;
+use crate::cli::flags::{self, Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::listeners::Ending;
 use crate::commands::{Endpoint, FIRST_LOOK, Session, Unfinished};
 use crate::engine::{self, Stop};
@@ -103,7 +103,7 @@ pub fn run() -> ExitCode {
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
             let settings = Settings {
-                json: args::wants_json(&words, &environment),
+                json: flags::wants_json(&words, &environment),
                 ..Settings::default()
             };
             end_early(settings, Streams::of_process(ColorChoice::Auto), &error)
@@ -130,12 +130,11 @@ fn run_line(
     environment: Environment,
     (resumed, place): (Resumed, JobPlace),
 ) -> ExitCode {
-    let invocation = line.invocation.clone();
-    let settings = invocation.cli.output.settings(invocation.is_dry_run());
+    let settings = line.output.settings(line.command.is_dry_run());
     let color = settings.color;
     let mut streams = Streams::of_process(color);
     // A progress bar shows one job.
-    let is_parallel = matches!(&invocation.cli.command, Command::Col(it) if it.is_parallel());
+    let is_parallel = matches!(&line.command, Command::Col(it) if it.is_parallel());
     streams
         .terminal
         .take_if(|_| is_parallel || resumed.is_parallel);
@@ -161,7 +160,14 @@ fn run_line(
     for warning in &resumed.warnings {
         screen.event(&Event::Warning(warning));
     }
-    let monitor = match Monitor::start(&line, &environment, (&resumed, state_dir), &mut screen) {
+    // The command reports a mistake in the profile when it needs the profile.
+    let profile = read_profile(&line, &environment, &resumed).ok();
+    // A hook that itself runs elysiactl does not run the hooks of the profile again.
+    let hooks = profile
+        .as_ref()
+        .filter(|_| environment.get("ELYSIACTL_HOOK").is_none());
+    let hooks = hooks.map(|it| it.hooks.clone()).unwrap_or_default();
+    let monitor = match Monitor::start(&line.command, hooks, (&resumed, state_dir), &mut screen) {
         Ok(monitor) => monitor,
         Err(error) => return screen.end(&Ending::of(&error)),
     };
@@ -176,7 +182,7 @@ fn run_line(
     };
     let run = Run {
         line,
-        invocation,
+        profile,
         environment,
         screen: screen.clone(),
         gave_up: Arc::default(),
@@ -211,10 +217,25 @@ fn run_line(
     code
 }
 
+/// The profile with the hooks and the settings for archives. A job continues with the profile of its first run.
+fn read_profile(
+    line: &CommandLine,
+    environment: &Environment,
+    resumed: &Resumed,
+) -> Result<ProfileSettings> {
+    let name = match (&line.command, &resumed.profile) {
+        (Command::Jobs(_), None) => return Ok(ProfileSettings::default()),
+        (Command::Jobs(_), recorded) => recorded,
+        _ => &line.globals.connection.profile,
+    };
+    named_profile(name.as_deref(), environment).map(Option::unwrap_or_default)
+}
+
 /// One run of the program.
 pub(super) struct Run {
     line: CommandLine,
-    invocation: Invocation,
+    /// `None` if it cannot be read.
+    profile: Option<ProfileSettings>,
     environment: Environment,
     screen: Arc<Screen>,
     /// Notified at the end of the grace period after a signal.
@@ -263,16 +284,7 @@ impl Run {
     async fn command(&self) -> Result<Done> {
         self.load_keys()?;
         self.fetch_jobs()?;
-        if let Some(command) = &self.line.added_command {
-            return match command {
-                AddedCommand::Check(args) => check::run(self, args).await,
-                AddedCommand::Drill(args) => drill::run(self, args).await,
-                AddedCommand::Rekey(args) => keys::rekey(self, args).await,
-                AddedCommand::Finish(args) => jobs::finish(self, args).await,
-                AddedCommand::Key(KeyCommand::New { file }) => keys::new_key(self, file),
-            };
-        }
-        match &self.invocation.cli.command {
+        match &self.line.command {
             Command::Col(command) => collections::run(self, command).await,
             Command::Backups(command) => backups::run(self, command).await,
             Command::Jobs(command) => jobs::run(self, command).await,
@@ -282,17 +294,23 @@ impl Run {
             Command::Man(args) => tools::manual(self, args),
             Command::Sandbox(args) => tools::sandbox(self, args).await,
             Command::Demo(args) => tools::demo(self, args).await,
+            Command::Key(KeyCommand::New { file }) => keys::new_key(self, file),
         }
     }
 
+    fn profile(&self) -> Result<ProfileSettings> {
+        let again = || read_profile(&self.line, &self.environment, &self.resumed);
+        self.profile.clone().map_or_else(again, Ok)
+    }
+
     fn connect(&self, purpose: Purpose) -> Result<Connected> {
-        let connected = connect::connect(&self.invocation, &self.environment, purpose, None)?;
+        let connected = connect::connect(&self.line.globals, &self.environment, purpose, None)?;
         Ok(self.told(connected))
     }
 
     /// The connection of a job: as recorded by the job, independent of the environment.
     fn connect_to_job(&self, job: &Endpoint, purpose: Purpose) -> Result<Connected> {
-        let connected = connect_job::connect(&self.invocation, &self.environment, job, purpose)?;
+        let connected = connect_job::connect(&self.line.globals, &self.environment, job, purpose)?;
         Ok(self.told(connected))
     }
 
@@ -324,7 +342,7 @@ impl Run {
     }
 
     fn is_dry_run(&self) -> bool {
-        self.invocation.is_dry_run()
+        self.line.command.is_dry_run()
     }
 
     /// A session for jobs. Listens for signals.
@@ -365,13 +383,13 @@ impl Run {
         session.store = connect::journal_store(&self.environment)?;
         session.is_dry_run = self.is_dry_run();
         session.policy.patience = Some(Duration::from_secs(20));
-        session.policy.wait_for_server = self.invocation.cli.connection.wait_for_server;
+        session.policy.wait_for_server = self.line.globals.connection.wait_for_server;
         Ok(session)
     }
 
     /// If a question will be asked, reports an unreachable server within seconds.
     fn look_first(&self, session: &mut Session, force: bool) {
-        let no_input = self.invocation.cli.output.no_input;
+        let no_input = self.line.output.no_input;
         if !force && !no_input && std::io::stdin().is_terminal() {
             session.policy.first_contact = Some(FIRST_LOOK);
         }

@@ -82,7 +82,7 @@ impl Run {
             )
             .with_hint("write `> FILE` or a pipe, or pass a folder with --output"));
         }
-        if self.invocation.cli.output.json {
+        if self.line.output.json {
             return Err(
                 Error::new(Kind::Usage, "--json and `-o -` both need standard output")
                     .with_hint("pass a folder with --output"),

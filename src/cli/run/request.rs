@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use crate::api::{Limits, Outcomes, Question, Request, Risk, Runner};
 use crate::catalog::is_differential;
-use crate::cli::args::job::TuningArgs;
 use crate::cli::config::Purpose;
 use crate::cli::confirm::{Confirmer, Input, Policy as Answers};
 use crate::cli::exit::ExitCode;
+use crate::cli::flags::job::{JobFlags, TuningArgs};
 use crate::cli::protect::refuse_protected;
 use crate::cli::run::connect::Connected;
 use crate::cli::run::surroundings::Surroundings;
@@ -78,11 +78,16 @@ impl Connections {
 
 impl Run {
     /// `limits` with those that are typed, set by variables, or recorded as flags.
-    pub(super) fn limits(&self, tuning: &TuningArgs, mut limits: Limits) -> Result<Limits> {
+    pub(super) fn limits(&self, job: &JobFlags, mut limits: Limits) -> Result<Limits> {
+        limits.replicas = job.replicas.over(limits.replicas)?;
+        Ok(self.tuned(&job.tuning, limits))
+    }
+
+    pub(super) fn tuned(&self, tuning: &TuningArgs, mut limits: Limits) -> Limits {
         let (is_given, typed) = (|id| self.line.given(id).is_some(), tuning.tuning());
         limits.tuning.batch_size = typed.batch_size.or(limits.tuning.batch_size);
         limits.tuning.workers = typed.workers.or(limits.tuning.workers);
-        if is_given("rate") {
+        if !tuning.rate.is_empty() {
             limits.tuning.objects_per_second = typed.objects_per_second;
             limits.tuning.bytes_per_second = typed.bytes_per_second;
         }
@@ -93,10 +98,7 @@ impl Run {
             limits.retry_for = tuning.patience();
         }
         limits.allow_degraded |= tuning.allow_degraded;
-        limits.skips_index_wait |= is_given("no_wait_for_index");
-        limits.replicas = self.replicas(limits.replicas)?;
-        limits.target_node_urls = self.target_node_urls()?.unwrap_or(limits.target_node_urls);
-        Ok(limits)
+        limits
     }
 
     /// Carries out a request that is typed.
@@ -107,7 +109,7 @@ impl Run {
         mut request: Request,
     ) -> Result<Done> {
         ends.check_protected(&request.work.needs())?;
-        request.partition = self.partition()?;
+        request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
         self.done(runner.run(&request).await)
     }
@@ -155,8 +157,7 @@ impl Run {
             self.show_pruned(pruned, plan.verdicts.len(), false)?;
         }
         self.show_drilled(&outcomes.drilled)?;
-        if let (Some((shares, missing)), true) = (&outcomes.shares, self.invocation.cli.output.json)
-        {
+        if let (Some((shares, missing)), true) = (&outcomes.shares, self.line.output.json) {
             let members = serde_json::json!({"shares": shares, "missing": missing});
             self.screen.data_of("shares", String::new, members)?;
         }
@@ -169,7 +170,7 @@ impl Run {
             stop: session.stop.clone(),
             answers: Answers {
                 force,
-                no_input: self.invocation.cli.output.no_input,
+                no_input: self.line.output.no_input,
                 protect: protect.to_vec(),
             },
         }

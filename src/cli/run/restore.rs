@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
-use super::super::args::added::{ChoiceFlags, ColumnFlags};
-use super::super::args::restore::RestoreArgs;
 use super::super::config::Purpose;
 use super::super::protect::refuse_protected;
 use super::request::Connections;
 use super::{Done, Run, jobs};
 use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::{Archive, ColumnOptions, Reading};
+use crate::cli::flags::receiver::DefinitionFlags;
+use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, renames};
+use crate::cli::run::access::refuse_piped_access;
 use crate::commands::request::LeftOut;
 use crate::commands::{
     self, Baseline, Reshape, RestoreOperation, SAME_COMMAND, Session, Shrinkage, apart, minute,
@@ -36,7 +37,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
             ..done
         });
     }
-    run.refuse_piped_access()?;
+    refuse_piped_access(args.access.with_access)?;
     run.refuse_pipe_with_checkpoint()?;
     run.with_input(async |file| {
         let args = RestoreArgs {
@@ -50,16 +51,16 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 
 async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let args = &with_paths(run, args).await?;
-    let purpose = if args.merge {
+    let purpose = if args.write.merge {
         Purpose::Destroy
     } else {
         Purpose::Write
     };
     let ends = Connections::to(run.connect(purpose)?);
-    let mut session = run.session(&args.tuning, &args.resume)?;
+    let mut session = run.session(&args.job.tuning, &args.resume)?;
     run.look_first(
         &mut session,
-        args.force || !args.merge || args.resume.resume,
+        args.force || !args.write.merge || args.resume.resume,
     );
     let (mut left_out, mut requests) = (Vec::new(), Vec::new());
     let (mut files, mut archived) = (Vec::new(), Vec::new());
@@ -67,7 +68,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         files.extend(Archive::all_at(Path::new(file), &hurried())?);
     }
     check_one_name(args, &files)?;
-    let columns = run.line.added::<ColumnFlags>()?.options()?;
+    let columns = args.columns()?;
     for file in &files {
         let file = &file.display().to_string();
         let found = options(&session, args, &columns, file, &ends.main.protect);
@@ -118,18 +119,22 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     confirm_shrinkage(run, &session, args, &requests).await?;
     // The order in which the archives are named is no part of the job.
     commands::sort_by_path(&mut requests, |options| &options.archive)?;
-    let mut request =
-        Request::restore(requests).limits(run.limits(&args.tuning, Limits::default())?);
+    let mut request = Request::restore(requests).limits(run.limits(&args.job, Limits::default())?);
     (request.is_forced, request.left_out) = (args.force, left_out);
-    request.access = run.access_options()?;
+    request.access = args.access.options()?;
+    request.limits.skips_index_wait = args.write.no_wait_for_index;
     run.carry_out(&session, &ends, request).await
 }
 
 /// The same arguments with the paths of archives that are named in another way.
 async fn with_paths(run: &Run, args: &RestoreArgs) -> Result<RestoreArgs> {
-    let paths = match &args.from {
-        Some(from) if args.latest => run.choose_archives(&args.files, from).await?.paths,
-        from => named_paths(run, &args.files, from.as_deref()).await?,
+    let paths = match &args.choice.from {
+        Some(from) if args.choice.is_by_collection() => {
+            run.choose_archives(&args.files, &args.choice, from)
+                .await?
+                .paths
+        }
+        _ => named_paths(run, &args.files, &args.choice).await?,
     };
     let args = RestoreArgs {
         files: paths
@@ -143,8 +148,8 @@ async fn with_paths(run: &Run, args: &RestoreArgs) -> Result<RestoreArgs> {
 }
 
 /// The paths of archives that are named one by one.
-async fn named_paths(run: &Run, words: &[String], from: Option<&str>) -> Result<Vec<PathBuf>> {
-    let flags: ChoiceFlags = run.line.added()?;
+async fn named_paths(run: &Run, words: &[String], flags: &ChoiceFlags) -> Result<Vec<PathBuf>> {
+    let from = flags.from.as_deref();
     if !flags.exclude.is_empty() || flags.cluster_label.is_some() {
         let message = "--exclude and --cluster-label need --latest, --run or --at";
         return Err(
@@ -187,7 +192,7 @@ async fn confirm_shrinkage(
     };
     let mut empty: Vec<Shrinkage> = apart(look).await?;
     empty.retain(|it| it.later.object_count == 0);
-    let flags: ChoiceFlags = run.line.added()?;
+    let flags = &args.choice;
     let is_confirmed = args.force || args.dry_run || args.skip_data;
     if empty.is_empty() || is_confirmed || flags.run.is_none() && flags.at.is_none() {
         return Ok(());
@@ -231,8 +236,8 @@ fn options(
     let mut request = RestoreOptions {
         reading: reading(args, definitions.clone())?,
         columns: columns.clone(),
-        subset: args.subset.subset(),
-        reshape: reshape(args)?,
+        subset: args.selection.subset.subset(),
+        reshape: reshape(&args.definition)?,
         ..RestoreOptions::new(file)
     };
     let archive = Archive::open_with(Path::new(file), &session.context().policy, &request.told())?;
@@ -242,7 +247,7 @@ fn options(
     let has_definition = archive
         .foreign()
         .is_none_or(|foreign| !foreign.lacks_definition);
-    if args.merge && schema.is_some() && has_definition {
+    if args.write.merge && schema.is_some() && has_definition {
         return Err(Error::new(
             Kind::Usage,
             "--schema cannot be used with --merge: the archive has a definition of its own",
@@ -261,7 +266,7 @@ fn options(
         ));
     }
     let name = new_name(args, &archived)?;
-    if args.merge {
+    if args.write.merge {
         refuse_protected(name.as_ref().unwrap_or(&archived).as_str(), protect)?;
     }
     request.reshape.schema = schema.transpose()?;
@@ -269,13 +274,13 @@ fn options(
         name,
         skip_data: args.skip_data,
         verify: args.verify,
-        skip_vectors: args.skip_vectors,
+        skip_vectors: args.selection.skip_vectors,
         skip_references: args.skip_references,
-        revectorize: args.revectorize,
-        tenants: args.tenants.clone(),
-        merge: args.merge,
-        on_conflict: args.on_conflict.into(),
-        force_schema: args.force_schema,
+        revectorize: args.definition.revectorize,
+        tenants: args.selection.tenants.clone(),
+        merge: args.write.merge,
+        on_conflict: args.write.on_conflict.into(),
+        force_schema: args.definition.force_schema,
         opened: Some(archive),
         ..request
     };
@@ -285,14 +290,16 @@ fn options(
 /// Refuses `--name NEW` for an export of the server with several collections.
 fn check_one_name(args: &RestoreArgs, files: &[PathBuf]) -> Result<()> {
     match files {
-        [first, _, ..] if args.renames().iter().any(|(old, _)| old.is_none()) => Err(Error::new(
-            Kind::Usage,
-            "one new name cannot be given to several collections",
-        )
-        .with_hint(format!(
-            "name one collection of the export, such as `{}`",
-            first.display()
-        ))),
+        [first, _, ..] if renames(&args.names).iter().any(|(old, _)| old.is_none()) => {
+            Err(Error::new(
+                Kind::Usage,
+                "one new name cannot be given to several collections",
+            )
+            .with_hint(format!(
+                "name one collection of the export, such as `{}`",
+                first.display()
+            )))
+        }
         _ => Ok(()),
     }
 }
@@ -315,7 +322,7 @@ fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions
 
 /// Refuses `--name OLD=NEW` without an archive of `OLD`: the collection that is meant would keep its name.
 fn check_old_names(args: &RestoreArgs, archived: &[CollectionName]) -> Result<()> {
-    let renames = args.renames();
+    let renames = renames(&args.names);
     let old = renames.iter().filter_map(|(old, _)| old.as_deref());
     match old
         .into_iter()
@@ -339,7 +346,7 @@ fn is_name(typed: &str, name: &CollectionName) -> bool {
 
 /// How a file of another program is to be read.
 fn reading(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> {
-    let renames = args.renames().into_iter();
+    let renames = renames(&args.names).into_iter();
     let named = renames.map(|(old, new)| CollectionName::parse(&old.unwrap_or(new)));
     let foreign = &args.foreign;
     Ok(Reading {
@@ -354,8 +361,8 @@ fn reading(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> 
     })
 }
 
-/// The requested changes of the archived definition.
-fn reshape(args: &RestoreArgs) -> Result<Reshape> {
+/// The requested changes of the definition.
+pub(super) fn reshape(args: &DefinitionFlags) -> Result<Reshape> {
     Ok(Reshape {
         schema: None,
         without_vectorizers: args.vectorizer.is_some(),
@@ -365,7 +372,7 @@ fn reshape(args: &RestoreArgs) -> Result<Reshape> {
     })
 }
 
-pub(super) fn read_patch(file: &Path) -> Result<serde_json::Value> {
+fn read_patch(file: &Path) -> Result<serde_json::Value> {
     let text = read_small_text(file).doing(|| format!("cannot read `{}`", file.display()))?;
     let patch: serde_json::Value = serde_json::from_str(&text).map_err(|cause| {
         Error::new(Kind::Usage, format!("`{}` is not JSON", file.display())).with_cause(cause)
@@ -384,7 +391,7 @@ fn new_name(args: &RestoreArgs, archived: &CollectionName) -> Result<Option<Coll
     if let Some(suffix) = &args.name_suffix {
         return CollectionName::parse(&format!("{archived}{suffix}")).map(Some);
     }
-    let renames = args.renames();
+    let renames = renames(&args.names);
     let new = renames
         .iter()
         .find(|(old, _)| old.as_deref().is_none_or(|old| is_name(old, archived)));

@@ -26,7 +26,7 @@ impl Run {
         heading: &[&str],
         rows: Vec<Vec<Value>>,
     ) -> Result<()> {
-        if !self.invocation.cli.output.json {
+        if !self.line.output.json {
             let is_number = |column: &usize| rows.iter().any(|row| row[*column].is_number());
             let numbers: Vec<usize> = (0..heading.len()).filter(is_number).collect();
             let rows = rows.iter().map(|row| row.iter().map(cell).collect());

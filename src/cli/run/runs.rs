@@ -25,7 +25,7 @@ const HEADING: [&str; 8] = [
 pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done> {
     let session = run.looking_session()?;
     let all = apart(move || commands::list_runs(&session, &from, &scope)).await?;
-    if run.invocation.cli.output.json {
+    if run.line.output.json {
         for listed in &all {
             run.screen
                 .data_of("backup_run", String::new, members(listed))?;

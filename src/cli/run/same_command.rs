@@ -1,7 +1,7 @@
 //! Fills the typed command into hints that repeat it with more flags.
 
-use crate::cli::args::collections::ColCommand;
-use crate::cli::args::{Command, env_file};
+use crate::cli::flags::collections::ColCommand;
+use crate::cli::flags::{Command, env_file};
 use crate::cli::run::Run;
 use crate::commands::{SAME_COMMAND, has_waiting_restore, quoted};
 use crate::error::Error;
@@ -16,11 +16,8 @@ impl Run {
         if let Some(path) = self.environment.get(env_file::USED) {
             words.push(format!("--env-file {}", quoted(path)));
         }
-        let is_decided = ["resume", "restart"]
-            .iter()
-            .any(|id| self.line.given(id).is_some());
-        if let Command::Col(ColCommand::Restore(_)) = self.invocation.cli.command
-            && !is_decided
+        if let Command::Col(ColCommand::Restore(args)) = &self.line.command
+            && !(args.resume.resume || args.resume.restart)
             && self
                 .state_dir()
                 .is_ok_and(|path| has_waiting_restore(&StateDir::look(&path)))

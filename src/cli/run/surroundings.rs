@@ -11,10 +11,10 @@ use std::path::PathBuf;
 use clap::Args as _;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::args::job::TuningArgs;
-use crate::cli::args::tools::JobsCommand;
-use crate::cli::args::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::config::places;
+use crate::cli::flags::job::TuningArgs;
+use crate::cli::flags::job_commands::JobsCommand;
+use crate::cli::flags::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::run::checkpoint::JobPlace;
 use crate::commands::{Entry, Recorded};
 use crate::error::Result;
@@ -91,12 +91,8 @@ impl Surroundings {
         let config = places::config_file(environment);
         let is_text = |path: &PathBuf| path.to_str().is_some();
         let flags: BTreeMap<String, Vec<String>> = ids.filter_map(values).collect();
-        let variable = |id: &String| {
-            Some((
-                id.clone(),
-                line.invocation.variables.get(&flag(id))?.clone(),
-            ))
-        };
+        let variable =
+            |id: &String| Some((id.clone(), line.globals.variables.get(&flag(id))?.clone()));
         Surroundings {
             variables: flags.keys().filter_map(variable).collect(),
             flags,
@@ -134,10 +130,7 @@ pub(super) fn recall(
     place: &JobPlace,
     environment: &mut Environment,
 ) -> Result<(CommandLine, Resumed), Refusal> {
-    let is_resume = matches!(
-        line.invocation.cli.command,
-        Command::Jobs(JobsCommand::Resume(_))
-    );
+    let is_resume = line.command.later_run().is_some();
     let Ok(Some(recorded)) = named_job(&line, place, environment) else {
         return Ok((line, Resumed::default()));
     };
@@ -192,7 +185,7 @@ pub(super) fn recall(
             .with("XDG_CONFIG_HOME", &home.to_string_lossy());
     }
     let is_typed =
-        |id: &str| line.given(id).is_some() && !line.invocation.variables.contains_key(&flag(id));
+        |id: &str| line.given(id).is_some() && !line.globals.variables.contains_key(&flag(id));
     let mut flags = Vec::new();
     for (id, values) in &found.flags {
         let applies = is_resume || OF_CONNECTION.contains(&id.as_str());
@@ -237,11 +230,13 @@ fn named_job(
             .path(line, environment)
             .map(|path| StateDir::look(&path))
     };
-    match &line.invocation.cli.command {
-        Command::Jobs(JobsCommand::Resume(args)) => {
-            let jobs = jobs()?;
-            Entry::find(&jobs, &args.id)?.to_resume(&jobs).map(Some)
-        }
+    let to_resume = |id: &str| {
+        let jobs = jobs()?;
+        Entry::find(&jobs, id)?.to_resume(&jobs).map(Some)
+    };
+    match &line.command {
+        Command::Jobs(JobsCommand::Resume(args)) => to_resume(&args.id),
+        Command::Jobs(JobsCommand::Finish(args)) => to_resume(&args.run_id),
         Command::Jobs(JobsCommand::Cancel(args)) => {
             let jobs = jobs()?;
             match Entry::find(&jobs, &args.id)? {

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use super::super::args::pages;
-use super::super::args::tools::{CompletionsArgs, DemoArgs, ManArgs, SandboxArgs};
 use super::super::config::Purpose;
 use super::{Done, Run, connect};
+use crate::cli::flags::pages;
+use crate::cli::flags::tools::{CompletionsArgs, DemoArgs, ManArgs, SandboxArgs};
 use crate::commands;
 use crate::count::counted;
 use crate::disk;
@@ -28,7 +28,11 @@ pub(super) async fn health(run: &Run) -> Result<Done> {
 }
 
 pub(super) fn show_config(run: &Run) -> Result<Done> {
-    let rows = connect::show(&run.invocation, &run.environment)?;
+    let rows = connect::show(
+        &run.line.globals,
+        &run.environment,
+        run.profile()?.append_only,
+    )?;
     let rows = rows
         .into_iter()
         .map(|row| row.into_iter().map(Value::from).collect())

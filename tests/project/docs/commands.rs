@@ -174,6 +174,6 @@ fn the_short_help_of_a_job_fits_on_two_screens_and_the_long_one_has_groups() {
         let flags = ungrouped
             .lines()
             .filter(|line| line.starts_with("      --"));
-        assert!(flags.count() <= 5, "see src/cli/args/help.rs: {ungrouped}");
+        assert!(flags.count() <= 5, "flags without a heading: {ungrouped}");
     }
 }

@@ -5,7 +5,7 @@ use crate::floors::product;
 use crate::floors::source::Source;
 
 /// The rooms of `commands`, from the bottom.
-const COMMANDS: [&str; 19] = [
+const COMMANDS: [&str; 18] = [
     "session",
     "listing",
     "live",
@@ -23,7 +23,6 @@ const COMMANDS: [&str; 19] = [
     "check",
     "collections",
     "run",
-    "released",
     "demo",
 ];
 

@@ -74,9 +74,13 @@ impl Source {
         }
     }
 
-    /// Every top-level module that is used, with its line.
+    /// Every top-level module that is used, with its line. A `pub use` that keeps an old path of `compat` is no use.
     pub fn rooms(&self) -> Vec<(usize, String)> {
-        let mut rooms: Vec<_> = self.names().into_iter().filter_map(|it| it.room).collect();
+        let mut names = self.names();
+        names.retain(|it| {
+            it.place != Place::Reexport || it.path.first().is_none_or(|room| room != "compat")
+        });
+        let mut rooms: Vec<_> = names.into_iter().filter_map(|it| it.room).collect();
         rooms.dedup();
         rooms
     }

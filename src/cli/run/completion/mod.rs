@@ -11,8 +11,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind, set_hook};
 
 use clap_complete::env::Shells;
 
-use crate::cli::args::pages::VARIABLE;
-use crate::cli::args::{self, Environment};
+use crate::cli::flags::pages::VARIABLE;
+use crate::cli::flags::{self, Environment};
 use crate::cli::output::{Out, Paint};
 
 /// True if the program was started by a completion script. Then the answer is printed.
@@ -37,7 +37,7 @@ fn complete(shell: &str, words: &[OsString], environment: &Environment) -> Optio
     if line.is_empty() {
         return None;
     }
-    let mut command = values::add_to(args::command(), &line, environment);
+    let mut command = values::add_to(flags::command(), &line, environment);
     let folder = std::env::current_dir().ok();
     let mut text = Vec::new();
     shell

@@ -12,7 +12,7 @@ use clap_complete::engine::{
 
 use super::super::connect;
 use crate::catalog::{self, Entry};
-use crate::cli::args::{self, Environment, Invocation};
+use crate::cli::flags::{self, CommandLine, Environment, Globals};
 use crate::commands;
 use crate::count::counted;
 use crate::journal::StateDir;
@@ -169,9 +169,9 @@ impl Line {
         None
     }
 
-    /// A valid command with the global flags of the typed line, such as `--url`. The line itself is not complete.
-    fn invocation(&self) -> Option<Invocation> {
-        let command = args::command();
+    /// The global flags of the typed line, such as `--url`. The line itself is not complete.
+    fn globals(&self) -> Option<Globals> {
+        let command = flags::command();
         let globals = command.get_arguments().filter(|arg| arg.is_global_set());
         let globals: Vec<&Arg> = globals
             .filter(|arg| arg.get_action().takes_values())
@@ -184,11 +184,11 @@ impl Line {
             let value = value.or_else(|| self.flag(short.as_deref()?));
             words.extend(value.map(|value| format!("--{long}={value}").into()));
         }
-        args::parse(words, &self.environment).ok()
+        Some(CommandLine::parse(words, &self.environment).ok()?.globals)
     }
 
     fn collections(&self) -> Option<Vec<Value>> {
-        let connection = connect::connect_quietly(&self.invocation()?, &self.environment)?;
+        let connection = connect::connect_quietly(&self.globals()?, &self.environment)?;
         let client = Client::new(&connection, Role::Source).ok()?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -204,7 +204,7 @@ impl Line {
 
     /// The jobs, the newest first.
     fn jobs(&self, is_unfinished: bool) -> Option<Vec<Value>> {
-        let path = connect::state_dir(&self.invocation()?, &self.environment).ok()?;
+        let path = connect::state_dir(&self.globals()?, &self.environment).ok()?;
         let jobs = StateDir::look(&path).jobs().ok()?;
         let jobs = jobs.iter().rev().filter_map(|job| {
             let state = job.state.as_ref().ok()?;

@@ -1,16 +1,14 @@
 //! `col copy`.
 
-use std::num::NonZeroU32;
-
 use crate::api::{CopyOptions, Limits, Request};
-use crate::cli::args::added::CopyFlags;
-use crate::cli::args::ends::copy::CopyArgs;
 use crate::cli::config::Purpose;
+use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::backup::inactive;
 use crate::cli::run::ends::names::{self, Names};
 use crate::cli::run::ends::{Second, Servers};
+use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
-use crate::cli::run::restore::read_patch;
+use crate::cli::run::restore::reshape;
 use crate::cli::run::{Done, Run};
 use crate::commands::{BlockWrites, Reshape};
 use crate::error::Result;
@@ -23,7 +21,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     };
     servers.check_flags(&[&one, &two])?;
     // Blocking the wrong server would stop its applications.
-    let purpose = if args.block_writes {
+    let purpose = if args.changes.block_writes {
         Purpose::Destroy
     } else {
         Purpose::Read
@@ -34,27 +32,28 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         typed: &target_text,
         first: one.profile().map(|profile| (profile, source_text.as_str())),
     };
-    let added = run.line.added::<CopyFlags>()?;
-    let replaces = args.merge || added.sync || !args.switch_alias.is_empty();
+    let replaces = args.write.merge || args.changes.sync || !args.changes.switch_alias.is_empty();
     let purpose = if replaces {
         Purpose::Destroy
     } else {
         Purpose::Write
     };
     let target = servers.connect(&two, Some(second), purpose)?;
-    let mut session = run.session(&args.tuning, &args.resume)?;
+    let mut session = run.session(&args.job.tuning, &args.resume)?;
     run.look_first(
         &mut session,
-        args.force || !args.merge || args.resume.resume,
+        args.force || !args.write.merge || args.resume.resume,
     );
     let names = names::all(&session, &source.connection, args).await?;
-    let reshape = reshape(args)?;
+    let reshape = reshape(&args.definition)?;
     let all = names
         .into_iter()
-        .map(|names| options(args, &added, names, reshape.clone()));
-    let mut request = Request::copy(all).limits(run.limits(&args.tuning, Limits::default())?);
+        .map(|names| options(args, names, reshape.clone()));
+    let mut request = Request::copy(all).limits(run.limits(&args.job, Limits::default())?);
     request.is_forced = args.force;
-    request.access = run.access_options()?;
+    request.access = args.access.options()?;
+    request.limits.skips_index_wait = args.write.no_wait_for_index;
+    replace_nodes(&mut request.limits.target_node_urls, &args.target_node_url)?;
     let ends = Connections {
         main: target,
         source: Some(source),
@@ -62,39 +61,28 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     run.carry_out(&session, &ends, request).await
 }
 
-fn options(args: &CopyArgs, added: &CopyFlags, names: Names, reshape: Reshape) -> CopyOptions {
+fn options(args: &CopyArgs, names: Names, reshape: Reshape) -> CopyOptions {
     CopyOptions {
-        tenants: args.tenants.clone(),
+        tenants: args.selection.tenants.clone(),
         inactive: inactive(args.activate_tenants, args.skip_inactive),
-        subset: args.subset.subset(),
-        skip_vectors: args.skip_vectors,
-        revectorize: args.revectorize,
+        subset: args.selection.subset.subset(),
+        skip_vectors: args.selection.skip_vectors,
+        revectorize: args.definition.revectorize,
         skip_references: args.skip_references,
-        merge: args.merge,
-        on_conflict: args.on_conflict.into(),
-        force_schema: args.force_schema,
+        merge: args.write.merge,
+        on_conflict: args.write.on_conflict.into(),
+        force_schema: args.definition.force_schema,
         reshape,
         verify: args.verify,
-        catch_up: args.catch_up,
+        catch_up: args.changes.catch_up,
         switch_alias: names.alias.map(|alias| alias.to_string()),
-        block_writes: args.block_writes.then_some(BlockWrites {
-            at_most: args.block_writes_at_most,
-            stays: args.leave_blocked,
-            drain: args.drain,
+        block_writes: args.changes.block_writes.then_some(BlockWrites {
+            at_most: args.changes.block_writes_at_most,
+            stays: args.changes.leave_blocked,
+            drain: args.changes.drain,
         }),
-        tenant_for_all: added.tenant_for_all.clone(),
-        sync: added.sync.then_some(added.max_deletes),
+        tenant_for_all: args.tenant_for_all.clone(),
+        sync: args.changes.sync.then_some(args.changes.max_deletes),
         ..CopyOptions::new(names.source, names.target)
     }
-}
-
-/// The requested changes of the definition.
-fn reshape(args: &CopyArgs) -> Result<Reshape> {
-    Ok(Reshape {
-        schema: None,
-        patch: args.schema_patch.as_deref().map(read_patch).transpose()?,
-        replication_factor: args.replication_factor.map(NonZeroU32::get),
-        shards: args.shards.map(NonZeroU32::get),
-        without_vectorizers: args.vectorizer.is_some(),
-    })
 }

@@ -5,14 +5,15 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::archive::Archive;
-use crate::cli::args::backups::destination;
-use crate::cli::args::ends::TargetArgs;
-use crate::cli::args::ends::diff::DiffArgs;
-use crate::cli::args::restore::{VerifyArgs, is_path};
 use crate::cli::config::Purpose;
 use crate::cli::exit::ExitCode;
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::compare::{DiffArgs, VerifyArgs};
+use crate::cli::flags::restore::is_path;
+use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
 use crate::cli::run::ends::{Second, Servers, Written};
+use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::{Done, Run};
 use crate::commands::apart;
 use crate::commands::{self, AccessDifferences, Comparison, DiffRequest, Difference, End};
@@ -26,9 +27,9 @@ use crate::weaviate::Replicas;
 pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done> {
     let request = request(run, args).await?;
     let mut session = run.comparing_session()?;
-    session.policy.patience = args.patience();
+    session.policy.patience = (!args.retry_for.is_zero()).then_some(args.retry_for);
     session.policy.first_contact = None;
-    let first = run.replicas(Replicas::default())?;
+    let first = args.replicas.over(Replicas::default())?;
     // Without a server on the first side, --node-url names the nodes of the second.
     let is_same_server = match (&request.one, &request.two) {
         (
@@ -41,8 +42,10 @@ pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done
         ) => one.url == two.url,
         _ => true,
     };
-    let second = first.of_second_end(&run.target_node_urls()?.unwrap_or_default(), is_same_server);
-    let access = match run.is_with_access()? {
+    let mut nodes = Vec::new();
+    replace_nodes(&mut nodes, &args.target_node_url)?;
+    let second = first.of_second_end(&nodes, is_same_server);
+    let access = match args.with_access {
         true => Some(AccessDifferences::of(&session, &request).await?),
         false => None,
     };
@@ -97,8 +100,12 @@ pub(in crate::cli::run) async fn verify_live(
         limit: SHOWN,
         skip_inactive: args.skip_inactive,
     };
-    let found =
-        commands::verify_cluster(&session, &request, &run.replicas(Replicas::default())?).await?;
+    let found = commands::verify_cluster(
+        &session,
+        &request,
+        &args.replicas.over(Replicas::default())?,
+    )
+    .await?;
     let code = found.exit_code();
     run.show_comparison(&found, code)?;
     Ok(ExitCode(code))
@@ -174,7 +181,7 @@ impl Run {
             let left_out = format!("not compared: {what}");
             self.screen.event(&Event::Warning(&left_out));
         }
-        let output = &self.invocation.cli.output;
+        let output = &self.line.output;
         if output.quiet && !output.json && code == ExitCode::DONE.0 {
             return Ok(());
         }

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 
 use super::Run;
 use super::connect::{self, Connected, Named};
-use crate::cli::args::ends::TargetArgs;
 use crate::cli::config::Purpose;
+use crate::cli::flags::servers::TargetArgs;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::model::CollectionName;
@@ -96,7 +96,7 @@ impl Servers<'_> {
         if ends.iter().enumerate().any(takes_flags) {
             return Ok(());
         }
-        let Some(flag) = connect::typed_server_flag(&self.run.invocation) else {
+        let Some(flag) = connect::typed_server_flag(&self.run.line.globals) else {
             return Ok(());
         };
         Err(Error::new(
@@ -132,7 +132,7 @@ impl Servers<'_> {
             )
             .with_hint("name the server either by profile or by URL"));
         }
-        let connected = named.connect(&self.run.invocation, &self.run.environment)?;
+        let connected = named.connect(&self.run.line.globals, &self.run.environment)?;
         if let Some(Second {
             typed,
             first: Some((profile, first)),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cli::args::ends::copy::CopyArgs;
+use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::ends::Written;
 use crate::cli::run::several::{Choice, choose};
 use crate::commands::Session;
@@ -72,13 +72,13 @@ pub(super) async fn all(
         }
         _ => group(session, source, args).await?,
     };
-    if all.len() > 1 && args.subset.subset().ids.is_some() {
+    if all.len() > 1 && args.selection.subset.subset().ids.is_some() {
         return Err(
             refused("--ids selects objects of one collection, not of several")
                 .with_hint("run the command once for each collection"),
         );
     }
-    for typed in &args.switch_alias {
+    for typed in &args.changes.switch_alias {
         add_alias(&mut all, typed)?;
     }
     Ok(all)

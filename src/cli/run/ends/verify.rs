@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::diff;
 use crate::api::Outcomes;
-use crate::cli::args::restore::VerifyArgs;
 use crate::cli::exit::ExitCode;
+use crate::cli::flags::compare::VerifyArgs;
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, Outcome};
 use crate::count::counted;

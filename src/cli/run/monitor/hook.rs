@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
 use super::super::signals;
-use crate::cli::args::env_file;
+use crate::cli::flags::env_file;
 use crate::cli::numbers;
 use crate::cli::render::clean;
 use crate::error::{Error, Kind, Result};

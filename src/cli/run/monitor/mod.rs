@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use super::signals;
 use super::surroundings::Resumed;
-use crate::cli::args::job::MonitoringArgs;
-use crate::cli::args::tools::JobsCommand;
-use crate::cli::args::{Command, CommandLine, Environment, Invocation};
 use crate::cli::config::HookSettings;
 use crate::cli::exit::ExitCode;
+use crate::cli::flags::Command;
+use crate::cli::flags::job::MonitoringArgs;
+use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::listeners::{Metrics, ProgressFile};
 use crate::cli::output::Clock;
 use crate::cli::screen::Screen;
@@ -46,13 +46,12 @@ pub(super) struct Monitor {
 impl Monitor {
     /// Starts what the flags and the profile ask for. Only a command that runs a job does that, and no dry run.
     pub(super) fn start(
-        line: &CommandLine,
-        environment: &Environment,
+        command: &Command,
+        of_profile: HookSettings,
         (resumed, state_dir): (&Resumed, Option<PathBuf>),
         screen: &mut Screen,
     ) -> Result<Monitor> {
-        let invocation = &line.invocation;
-        let Some(args) = invocation.monitoring() else {
+        let Some(args) = &command.monitoring() else {
             return Ok(Monitor::default());
         };
         serve_metrics(args, screen)?;
@@ -61,21 +60,22 @@ impl Monitor {
             let jobs = StateDir::look(&path);
             screen.attach(ProgressFile::start(jobs, Clock::system()));
         }
-        let settings = settings(args, of_profile(invocation, environment, resumed));
+        let settings = settings(args, of_profile);
         let time_limit = settings.timeout.unwrap_or(TIME_LIMIT);
         let hook = |command: Option<String>| {
             let command = command.map(|command| Hook::parse(&command, time_limit));
             command.transpose()
         };
         // A task does not know yet whether it will tell the end.
-        let is_task = line.given("run_id").is_some();
+        let is_task = command.partition().is_some()
+            || matches!(command, Command::Jobs(JobsCommand::Finish(_)));
         let ping = |url| Ping::new(url).map(|ping| if is_task { ping } else { ping.started() });
         let monitor = Monitor {
             on_success: hook(settings.on_success)?,
             on_failure: hook(settings.on_failure)?,
             ping: settings.ping_url.as_ref().map(ping).transpose()?,
             summary: Summary::default(),
-            names: match &invocation.cli.command {
+            names: match command {
                 Command::Col(command) => command.typed_names().join(","),
                 _ => String::new(),
             },
@@ -156,23 +156,4 @@ fn settings(args: &MonitoringArgs, profile: HookSettings) -> HookSettings {
         timeout: args.hook_timeout.or(profile.timeout),
         ping_url: args.ping_url.clone().or(profile.ping_url),
     }
-}
-
-/// The settings in the profile of this run. A hook that itself runs elysiactl does not run them again.
-fn of_profile(
-    invocation: &Invocation,
-    environment: &Environment,
-    resumed: &Resumed,
-) -> HookSettings {
-    let typed = invocation.cli.connection.profile.clone();
-    let found = match &invocation.cli.command {
-        _ if environment.get("ELYSIACTL_HOOK").is_some() => None,
-        // A job continues with the profile of its first run.
-        Command::Jobs(JobsCommand::Resume(_)) => {
-            let profile = resumed.profile.as_deref();
-            profile.and_then(|name| crate::cli::config::hooks(Some(name), environment))
-        }
-        _ => crate::cli::config::hooks(typed.as_deref(), environment),
-    };
-    found.unwrap_or_default()
 }

@@ -98,7 +98,7 @@ mod tests {
     use std::ffi::OsString;
 
     use super::*;
-    use crate::cli::args::{self, Environment};
+    use crate::cli::flags::{self, Environment};
     use crate::cli::listeners::{Ending, Listener};
     use crate::error::{Error, Kind};
 
@@ -133,8 +133,12 @@ mod tests {
         for words in ["col backup A", "col restore a", "sandbox", "demo"] {
             let words = format!("elysiactl {words}");
             let words = words.split(' ').map(OsString::from);
-            let parsed = args::parse(words, &environment).unwrap();
-            assert!(parsed.variables.is_empty(), "{:?}", parsed.variables);
+            let parsed = flags::CommandLine::parse(words, &environment).unwrap();
+            assert!(
+                parsed.globals.variables.is_empty(),
+                "{:?}",
+                parsed.globals.variables
+            );
         }
     }
 }

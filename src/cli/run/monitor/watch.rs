@@ -9,9 +9,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::super::{Done, Run};
-use crate::cli::args::machines::WatchFlags;
-use crate::cli::args::tools::JobsWatchArgs;
 use crate::cli::exit::ExitCode;
+use crate::cli::flags::job_commands::JobsWatchArgs;
 use crate::cli::listeners::{RunState, load_of, progress_of, status};
 use crate::cli::render::clean;
 use crate::commands;
@@ -54,9 +53,9 @@ pub(in crate::cli::run) async fn watch(
     args: &JobsWatchArgs,
     members: fn(&Listed) -> Value,
 ) -> Result<Done> {
-    let (jobs, flags) = (run.jobs()?, run.line.added::<WatchFlags>()?);
+    let jobs = run.jobs()?;
     refresh(&jobs, None)?;
-    let id = match args.id.as_ref().or(flags.run_id.as_ref()) {
+    let id = match args.id.as_ref().or(args.run_id.as_ref()) {
         Some(id) => commands::find_job(&jobs, id)?,
         None => only_running(&jobs)?,
     };
@@ -138,7 +137,7 @@ struct View<'a> {
 
 impl<'a> View<'a> {
     fn new(run: &'a Run) -> Self {
-        let is_drawn = std::io::stdout().is_terminal() && !run.invocation.cli.output.json;
+        let is_drawn = std::io::stdout().is_terminal() && !run.line.output.json;
         let bar = is_drawn.then(|| {
             let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stdout());
             let style = ProgressStyle::with_template("{wide_msg}");
@@ -161,7 +160,7 @@ impl<'a> View<'a> {
         let progress = progress.filter(|progress| progress.schema == 1);
         let is_readable = progress.is_some();
         self.update(state, progress);
-        if self.run.invocation.cli.output.json {
+        if self.run.line.output.json {
             return self.print_json(bytes, is_readable);
         }
         let line = self.line();

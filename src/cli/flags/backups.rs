@@ -1,0 +1,273 @@
+//! `backups`.
+
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+
+use super::job::{ResumeArgs, TuningArgs};
+use super::keys::{DecryptFlags, EncryptFlags};
+use super::values;
+use crate::catalog::Policy;
+use crate::error::{Error, Kind, Result};
+use crate::storage::Destination;
+
+/// The number of archives that are kept without any --keep flag.
+pub(crate) const USUALLY_KEPT: u32 = 5;
+
+/// Commands for finished archives.
+#[derive(Subcommand, Clone, Debug)]
+pub(crate) enum BackupsCommand {
+    /// List archives
+    #[command(
+        alias = "list",
+        after_help = "Example:\n  elysiactl backups ls Article --from ./backups"
+    )]
+    Ls(BackupsLsArgs),
+    /// Show an archive: what it holds, where it comes from, and its last verification
+    #[command(
+        aliases = ["get", "describe"],
+        after_help = "Example:\n  elysiactl backups show latest:Article --from ./backups"
+    )]
+    Show(BackupsShowArgs),
+    Check(BackupsCheckArgs),
+    Prune(BackupsPruneArgs),
+    Drill(Box<DrillArgs>),
+    Rekey(RekeyArgs),
+}
+
+/// The archives that are meant.
+#[derive(Args, Clone, Debug)]
+pub struct ScopeArgs {
+    /// Only archives of these collections: names, a comma list, a glob, or @FILE
+    #[arg(value_name = "COLLECTION")]
+    pub collections: Vec<String>,
+    /// Folder of the archives, or an address such as s3://BUCKET/FOLDER
+    #[arg(long, value_name = "DEST", default_value = "./backups")]
+    pub from: String,
+    /// Only archives of the cluster with this label or address
+    #[arg(long, value_name = "LABEL")]
+    pub cluster_label: Option<String>,
+}
+
+/// `backups ls`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BackupsLsArgs {
+    #[command(flatten)]
+    pub scope: ScopeArgs,
+    /// Only archives with one of these tags
+    #[arg(long = "tag", value_name = "TAG")]
+    pub tags: Vec<String>,
+    /// Only archives whose note contains this text
+    #[arg(long, value_name = "TEXT")]
+    pub note: Option<String>,
+    /// List the backups of several collections instead of their archives
+    #[arg(long, conflicts_with_all = ["tags", "note"])]
+    pub runs: bool,
+}
+
+/// `backups show`.
+#[derive(Args, Clone, Debug)]
+pub struct BackupsShowArgs {
+    /// Id as `backups ls` shows it, file name, `latest`, or `latest:COLLECTION`
+    #[arg(value_name = "ID")]
+    pub id: String,
+    /// Folder of the archives, or an address such as s3://BUCKET/FOLDER
+    #[arg(long, value_name = "DEST", default_value = "./backups")]
+    pub from: String,
+}
+
+/// Check that the last complete backup of each collection is not too old
+///
+/// Without COLLECTION, every collection is checked that has an archive or that the last run was to save. The exit code is 13
+/// if a backup is too old or missing, or if the last run has not saved a collection. Archives that hold only a part of their collection do not
+/// count. The server is not contacted, and the objects in the archives are not read.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Example:\n  elysiactl backups check --max-age 26h --from s3://backups/nightly"
+)]
+pub(crate) struct BackupsCheckArgs {
+    #[command(flatten)]
+    pub scope: ScopeArgs,
+    /// Maximum time since the start of the last backup
+    #[arg(long, value_name = "TIME", default_value = "26h", value_parser = values::positive_duration)]
+    pub max_age: Duration,
+    /// Do not check these collections: names, a comma list, a glob, or @FILE
+    #[arg(long, value_name = "COLLECTION")]
+    pub exclude: Vec<String>,
+    /// Also require that the last drill of each collection has passed, at most this long ago
+    #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
+    pub max_drill_age: Option<Duration>,
+}
+
+/// Delete old archives, after confirmation
+///
+/// An archive is kept if any --keep flag keeps it; without one, the last 5 are kept. Archives of the same collection and
+/// cluster are judged together, and apart from those that hold only some tenants, no vectors, or only the definition. The
+/// last complete and the last verified archive are always kept, and so is an archive that is being restored or compared.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Example:\n  elysiactl backups prune --keep-daily 7 --keep-monthly 12 --from ./backups --dry-run"
+)]
+pub(crate) struct BackupsPruneArgs {
+    #[command(flatten)]
+    pub scope: ScopeArgs,
+    /// Keep the last N archives [default: 5, if there is no other --keep flag]
+    #[arg(long, value_name = "N", value_parser = values::at_least_one)]
+    pub keep_last: Option<NonZeroU32>,
+    /// Keep the last archive of each of the last N days that have one (UTC)
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    pub keep_daily: u32,
+    /// The same for weeks, which begin on Monday
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    pub keep_weekly: u32,
+    /// The same for months
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    pub keep_monthly: u32,
+    /// The same for years
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    pub keep_yearly: u32,
+    /// Keep all archives that are at most this much older than the newest one
+    #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
+    pub keep_within: Option<Duration>,
+    /// Keep all archives with one of these tags
+    #[arg(long = "keep-tag", value_name = "TAG")]
+    pub keep_tags: Vec<String>,
+    /// Print what would be deleted and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub force: bool,
+    /// Delete all archives of the named collections, also the last ones
+    #[arg(long, requires = "collections", conflicts_with_all = [
+        "keep_last", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "keep_within", "keep_tags",
+    ])]
+    pub retire: bool,
+}
+
+/// Try out the last archives: restore, compare, search and delete them
+///
+/// The last complete archive of each collection is restored into a scratch collection, and every object is compared.
+/// Sampled vector searches are compared with the exact neighbours. The drill prints how long the restore took and the
+/// recall@10, and deletes the scratch collections. The exit code is 13 for any difference.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Example:\n  elysiactl backups drill --from ./backups --url http://spare:8080 --min-recall 0.9 --resume"
+)]
+pub(crate) struct DrillArgs {
+    #[command(flatten)]
+    pub scope: ScopeArgs,
+    /// Leave out these collections: names, a comma list, a glob, or @FILE
+    #[arg(long, value_name = "COLLECTION")]
+    pub exclude: Vec<String>,
+    /// Exit with 13 if the recall@10 of a vector index is below this share, such as 0.9
+    #[arg(long, value_name = "SHARE", value_parser = share)]
+    pub min_recall: Option<f64>,
+    /// Allow the cluster that the archives come from; it needs the memory of the collections a second time
+    #[arg(long)]
+    pub same_cluster: bool,
+    /// Replication factor of the scratch collections [default: as archived]
+    #[arg(long, value_name = "N", value_parser = values::at_least_one)]
+    pub replication_factor: Option<NonZeroU32>,
+    /// Leave out the cross-references, and drill each collection alone
+    #[arg(long)]
+    pub skip_references: bool,
+    /// Continue although the definition of a scratch collection differs from the archived one
+    #[arg(long)]
+    pub force_schema: bool,
+    /// Print the plan and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    pub keys: DecryptFlags,
+    #[command(flatten)]
+    pub resume: ResumeArgs,
+    #[command(flatten)]
+    pub tuning: TuningArgs,
+}
+
+fn share(text: &str) -> Result<f64, String> {
+    let share = text.parse().ok().filter(|it| (0.0..=1.0).contains(it));
+    share.ok_or_else(|| "expected a number from 0 to 1".to_owned())
+}
+
+/// Let further keys open encrypted archives
+///
+/// Each encrypted archive gets one small file for the new recipients, or for the passphrase if --encrypt-to is left out.
+/// The keys that opened it before still do: to shut one out, make new backups and delete the old ones.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Example:\n  elysiactl backups rekey --from ./backups --decrypt-with old.key --encrypt-to @new.pub"
+)]
+pub(crate) struct RekeyArgs {
+    #[command(flatten)]
+    pub scope: ScopeArgs,
+    /// Print the archives and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    pub keys: EncryptFlags,
+}
+
+/// The path or address of a destination with archives.
+pub fn destination(from: &str) -> Result<PathBuf> {
+    Destination::parse(from)?.into_folder()
+}
+
+impl BackupsPruneArgs {
+    /// What is kept.
+    pub fn policy(&self) -> Policy {
+        let policy = Policy {
+            last: self.keep_last.map_or(0, NonZeroU32::get),
+            daily: self.keep_daily,
+            weekly: self.keep_weekly,
+            monthly: self.keep_monthly,
+            yearly: self.keep_yearly,
+            within: self.keep_within.unwrap_or_default(),
+            tags: self.keep_tags.clone(),
+        };
+        match policy == Policy::default() {
+            true => Policy {
+                last: USUALLY_KEPT,
+                ..policy
+            },
+            false => policy,
+        }
+    }
+}
+
+impl BackupsCommand {
+    pub(super) fn expand(&mut self) -> Result<()> {
+        match self {
+            BackupsCommand::Ls(args) => {
+                args.tags = values::expand_some(&args.tags, "tags")?;
+                args.scope.expand()
+            }
+            BackupsCommand::Show(args) => destination(&args.from).map(drop),
+            BackupsCommand::Check(args) => args.scope.expand(),
+            BackupsCommand::Rekey(args) => args.scope.expand(),
+            BackupsCommand::Drill(args) => {
+                args.exclude = values::expand_list(&args.exclude)?;
+                args.scope.expand()
+            }
+            BackupsCommand::Prune(args) => {
+                args.keep_tags = values::expand_some(&args.keep_tags, "tags")?;
+                args.scope.expand()
+            }
+        }
+    }
+}
+
+impl ScopeArgs {
+    fn expand(&mut self) -> Result<()> {
+        self.collections = values::expand_some(&self.collections, "collections")?;
+        if self.collections.iter().any(|name| name.contains('/')) {
+            let message = "a path or an address is not the name of a collection";
+            return Err(Error::new(Kind::Usage, message)
+                .with_hint("pass the location of the archives with --from"));
+        }
+        destination(&self.from).map(drop)
+    }
+}

@@ -1,0 +1,174 @@
+//! `col`, and its small commands: `ls`, `show`, `create`, `rm`.
+
+use std::num::NonZeroU32;
+
+use clap::{Args, Subcommand};
+
+use super::backup::BackupArgs;
+use super::check::CheckArgs;
+use super::clear::ClearArgs;
+use super::compare::{DiffArgs, VerifyArgs};
+use super::copy::CopyArgs;
+use super::keys::DecryptFlags;
+use super::restore::RestoreArgs;
+use super::values;
+use crate::error::{Error, Kind, Result};
+use crate::storage::Destination;
+
+/// Commands for collections.
+#[derive(Subcommand, Clone, Debug)]
+pub(crate) enum ColCommand {
+    /// List collections with their counts, tenants and vectors; -v adds replicas and shards
+    #[command(
+        alias = "list",
+        after_help = "Example:\n  elysiactl col ls --url http://localhost:8080"
+    )]
+    Ls(LsArgs),
+    /// Print the definition of collections as JSON, and a summary on standard error
+    #[command(
+        aliases = ["get", "describe"],
+        after_help = "Example:\n  elysiactl col show Article"
+    )]
+    Show(ShowArgs),
+    /// Create an empty collection from a schema file, an archive, or flags alone
+    #[command(after_help = "Examples:\n  \
+        elysiactl col create ./schema.json\n  \
+        elysiactl col create --name Article --replication-factor 3 --shards 2")]
+    Create(CreateArgs),
+    /// Delete collections and everything in them, after confirmation
+    #[command(
+        aliases = ["delete", "remove"],
+        after_help = "Example:\n  elysiactl col rm Article"
+    )]
+    Rm(RmArgs),
+    Backup(Box<BackupArgs>),
+    Restore(Box<RestoreArgs>),
+    Clear(Box<ClearArgs>),
+    Copy(Box<CopyArgs>),
+    Verify(VerifyArgs),
+    Diff(Box<DiffArgs>),
+    Check(CheckArgs),
+}
+
+/// `col ls`.
+#[derive(Args, Clone, Debug, Default)]
+pub struct LsArgs {
+    /// Only these collections: names, a comma list, a glob, or @FILE
+    #[arg(value_name = "NAME")]
+    pub names: Vec<String>,
+}
+
+/// `col show`.
+#[derive(Args, Clone, Debug)]
+pub struct ShowArgs {
+    /// Collections: names, a comma list, or @FILE
+    #[arg(value_name = "NAME", required = true)]
+    pub names: Vec<String>,
+}
+
+/// `col create`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct CreateArgs {
+    /// A schema file or an archive; with --from also the id of an archive, `latest` or `latest:COLLECTION`
+    // Empty without a file.
+    #[arg(
+        value_name = "FILE",
+        required_unless_present = "name",
+        default_value = "",
+        hide_default_value = true
+    )]
+    pub file: String,
+    /// Find the archive in this folder, or at an address such as s3://BUCKET/FOLDER
+    #[arg(long, value_name = "DEST")]
+    pub from: Option<String>,
+    /// Name of the new collection; needed without FILE [default: as in the file]
+    #[arg(long, value_name = "NEW")]
+    pub name: Option<String>,
+    /// Print the plan and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Without FILE: number of replicas of each shard [default: as the server decides]
+    #[arg(long, visible_alias = "replication", value_name = "N", value_parser = values::at_least_one, conflicts_with = "file")]
+    pub replication_factor: Option<NonZeroU32>,
+    /// Without FILE: number of shards [default: as the server decides]
+    #[arg(long, value_name = "N", value_parser = values::at_least_one, conflicts_with = "file")]
+    pub shards: Option<NonZeroU32>,
+    /// Without FILE: the module that computes vectors, such as text2vec-openai [default: none]
+    #[arg(long, value_name = "MODULE", conflicts_with = "file")]
+    pub vectorizer: Option<String>,
+    #[command(flatten)]
+    pub keys: DecryptFlags,
+}
+
+/// `col rm`.
+#[derive(Args, Clone, Debug)]
+pub struct RmArgs {
+    /// Collections: names, a comma list, or @FILE
+    #[arg(value_name = "NAME", required = true)]
+    pub names: Vec<String>,
+    /// Do not ask for confirmation; protected collections are still refused
+    #[arg(long)]
+    pub force: bool,
+    /// Also delete objects that are written before the collection is deleted; needed while applications write to it
+    #[arg(long)]
+    pub with_new: bool,
+    /// Print the plan and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// Refuses an empty list, for example from an empty file.
+fn expand_names(names: &mut Vec<String>) -> Result<()> {
+    *names = values::expand_list(names)?;
+    match names.is_empty() {
+        true => Err(Error::new(Kind::Usage, "the list of collections is empty")),
+        false => Ok(()),
+    }
+}
+
+impl ColCommand {
+    pub(super) fn expand(&mut self) -> Result<()> {
+        match self {
+            ColCommand::Backup(args) => args.expand(),
+            ColCommand::Restore(args) => args.expand(),
+            ColCommand::Clear(args) => {
+                expand_names(&mut args.names)?;
+                args.tenants = values::expand_tenants(&args.tenants)?;
+                args.objects.expand(Some(args.names.len()))?;
+                args.backup_folder().map(|_| ())
+            }
+            ColCommand::Copy(args) => args.expand(),
+            ColCommand::Create(args) if args.file.is_empty() => Ok(()),
+            ColCommand::Create(args) => Destination::parse(&args.file).map(|_| ()),
+            ColCommand::Verify(args) => args.expand(),
+            ColCommand::Ls(args) => {
+                args.names = values::expand_list(&args.names)?;
+                Ok(())
+            }
+            ColCommand::Show(args) => expand_names(&mut args.names),
+            ColCommand::Rm(args) => expand_names(&mut args.names),
+            ColCommand::Check(args) => {
+                args.names = values::expand_list(&args.names)?;
+                args.tenants = values::expand_tenants(&args.tenants)?;
+                Ok(())
+            }
+            ColCommand::Diff(_) => Ok(()),
+        }
+    }
+
+    /// True if several jobs may run at the same time.
+    pub fn is_parallel(&self) -> bool {
+        matches!(self, ColCommand::Backup(args) if args.parallel_collections.get() > 1)
+    }
+
+    /// The collections as typed, for a command that runs jobs.
+    pub fn typed_names(&self) -> Vec<String> {
+        match self {
+            ColCommand::Backup(args) => args.names.clone(),
+            ColCommand::Clear(args) => args.names.clone(),
+            ColCommand::Copy(args) if args.to.is_some() => args.ends.clone(),
+            ColCommand::Copy(args) => args.ends.last().cloned().into_iter().collect(),
+            _ => Vec::new(),
+        }
+    }
+}

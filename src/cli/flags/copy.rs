@@ -1,0 +1,155 @@
+//! `col copy`.
+
+use std::time::Duration;
+
+use clap::Args;
+
+use super::job::{JobFlags, ResumeArgs};
+use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
+use super::servers::TargetArgs;
+use super::subset::SelectionFlags;
+use super::values;
+use crate::commands::request::MaxDeletes;
+use crate::error::{Error, Kind, Result};
+
+/// Copy collections to other names or another server
+///
+/// Copies the definition, tenants with their states, objects with their vectors, references and, if the name stays the
+/// same, aliases. Nothing is stored in between. Objects that applications write to the source in the meantime are counted,
+/// and the exit code is 3.
+///
+/// With --to, all names are sources, and one job copies them together with their references to each other.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "Examples:\n  \
+    elysiactl col copy Article ArticleCopy\n  \
+    elysiactl col copy old:Article new:Article --resume\n  \
+    elysiactl col copy old:Article old:Author --to new: --resume")]
+pub(crate) struct CopyArgs {
+    /// The source A and the target B, each as [PROFILE:]COLLECTION; with --to, the sources as names or globs
+    #[arg(value_name = "COLLECTION", required = true)]
+    pub ends: Vec<String>,
+    /// Print the plan and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation; protected collections are still refused
+    #[arg(long)]
+    pub force: bool,
+    /// Afterwards compare every object of source and target
+    #[arg(long)]
+    pub verify: bool,
+    #[command(flatten)]
+    pub selection: SelectionFlags,
+    /// Leave out the cross-references and the properties that hold them
+    #[arg(long)]
+    pub skip_references: bool,
+    /// With --to: leave these collections out: a comma list, a glob, or @FILE
+    #[arg(long, value_name = "NAME", requires = "to")]
+    pub exclude: Vec<String>,
+    /// With --to: also copy the collections that the named ones refer to
+    #[arg(long, requires = "to")]
+    pub with_references: bool,
+    #[command(flatten)]
+    pub write: WriteFlags,
+    /// Copy all named collections to this server: `PROFILE:`, a URL, or `:` for the server of the sources
+    #[arg(long, value_name = "SERVER", group = "target_server")]
+    pub to: Option<String>,
+    /// With --to: give a collection another name
+    #[arg(long = "name", value_name = "OLD=NEW", requires = "to")]
+    pub names: Vec<String>,
+    /// With --to: append this to the name of every collection
+    #[arg(long, value_name = "S", conflicts_with = "names", requires = "to")]
+    pub name_suffix: Option<String>,
+    /// Copy a collection without tenants into this tenant of the target
+    #[arg(long, value_name = "TENANT", conflicts_with_all = ["tenants", "shards"])]
+    pub tenant_for_all: Option<String>,
+    #[command(flatten)]
+    pub definition: DefinitionFlags,
+    /// Activate inactive tenants of the source to read them, eight at a time
+    #[arg(
+        long,
+        conflicts_with = "skip_inactive",
+        help_heading = "Inactive tenants"
+    )]
+    pub activate_tenants: bool,
+    /// Leave inactive tenants out
+    #[arg(long, help_heading = "Inactive tenants")]
+    pub skip_inactive: bool,
+    #[command(flatten)]
+    pub changes: ChangeFlags,
+    #[command(flatten)]
+    pub server: TargetArgs,
+    #[command(flatten)]
+    pub access: AccessFlags,
+    #[command(flatten)]
+    pub resume: ResumeArgs,
+    #[command(flatten)]
+    pub job: JobFlags,
+    /// Like --node-url, for the server of B
+    #[arg(
+        long,
+        value_name = "URL",
+        value_delimiter = ',',
+        help_heading = "Clusters"
+    )]
+    pub target_node_url: Vec<String>,
+}
+
+/// How the target follows a source that changes.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "While applications write")]
+pub(crate) struct ChangeFlags {
+    /// Afterwards copy what applications have changed in the source, until little is left
+    #[arg(long)]
+    pub catch_up: bool,
+    /// Like --catch-up, and block writes to the source while the last changes are copied
+    #[arg(long)]
+    pub block_writes: bool,
+    /// Allow writes again and stop if the last changes are not copied within this time
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::positive_duration, requires = "block_writes")]
+    pub block_writes_at_most: Duration,
+    /// At the end, point this alias to the target; created if missing. With several collections: ALIAS=SOURCE
+    #[arg(long, value_name = "ALIAS", conflicts_with = "no_wait_for_index")]
+    pub switch_alias: Vec<String>,
+    /// Leave the source blocked this long after the alias is switched [default: 500ms on one node, up to 65s]
+    #[arg(long, value_name = "TIME", value_parser = values::positive_duration, requires = "block_writes", requires = "switch_alias")]
+    pub drain: Option<Duration>,
+    /// Leave the source blocked after success
+    #[arg(long, requires = "block_writes")]
+    pub leave_blocked: bool,
+    /// Keep the target as a standby: the first run creates it, and each later one copies and deletes what has changed
+    #[arg(long, conflicts_with_all = ["merge", "catch_up", "block_writes", "switch_alias", "tenant_for_all"])]
+    pub sync: bool,
+    /// Refuse a sync that would delete more objects of a standby than this number or share
+    #[arg(long, value_name = "N|N%", default_value = "10%", requires = "sync")]
+    pub max_deletes: MaxDeletes,
+}
+
+impl CopyArgs {
+    pub(super) fn expand(&mut self) -> Result<()> {
+        match self.to.as_deref() {
+            None if self.ends.len() == 2 => {}
+            None => {
+                return Err(Error::new(Kind::Usage, "a copy needs one source and one target")
+                    .with_hint("write `col copy A B`, or `col copy A... --to PROFILE:` for several collections"));
+            }
+            Some(url) if url.contains("://") => self.server.target_url = Some(url.to_owned()),
+            Some(other) if !other.ends_with(':') => {
+                return Err(Error::new(Kind::Usage, "the value of --to is not a server")
+                    .with_hint("write a profile with a colon, such as `new:`, a URL with http:// or https://, or `:` for the server of the sources"));
+            }
+            Some(_) if self.server.target_grpc_url.is_some() => {
+                return Err(Error::new(
+                    Kind::Usage,
+                    "--target-grpc-url needs a URL in --to",
+                ));
+            }
+            Some(_) => {}
+        }
+        if self.to.is_some() {
+            self.ends = values::expand_some(&self.ends, "collections")?;
+        }
+        self.exclude = values::expand_list(&self.exclude)?;
+        self.names = values::expand_list(&self.names)?;
+        self.selection.expand(None)
+    }
+}

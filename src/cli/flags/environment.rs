@@ -1,0 +1,336 @@
+//! Reads flags from the environment: every flag that was not typed is looked up as `ELYSIACTL_<FLAG>`.
+//!
+//! The words are parsed once to find out which flags the command has and which were typed. Then the values from the
+//! environment are added like typed words, and everything is parsed again. A typed flag takes precedence over a
+//! variable that conflicts with it. Tests need no real environment.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+use clap::error::ContextKind;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgAction, ArgMatches, Command};
+
+use super::{Refusal, context, refusal};
+use crate::error::{Error, Kind};
+
+/// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
+const COMMAND_LINE_ONLY: &[&str] = &[
+    "force",
+    "repair",
+    "retire",
+    "same-cluster",
+    "restart",
+    "moved",
+    "remove-target",
+    "revectorize",
+    "insecure-skip-verify",
+    "activate-tenants",
+    "with-inactive",
+    "with-new",
+    "block-writes",
+    "leave-blocked",
+    // It turns the target of a copy into a source.
+    "to",
+];
+
+/// Flags whose variables a command ignores, because they are set for another one: `ELYSIACTL_EXCLUDE`, set for backups,
+/// must not leave collections out of a restore.
+pub(super) const IGNORED: &[(&str, &str)] = &[
+    ("col create", "replication-factor shards vectorizer"),
+    ("col restore", "exclude cluster-label"),
+    ("col copy", "tenant-for-all"),
+    ("col check", "tenant skip-inactive resume"),
+    ("backups check", "exclude"),
+    ("backups drill", "from exclude resume skip-references"),
+    ("backups drill", "replication-factor force-schema"),
+    ("backups drill", "cluster-label dry-run"),
+    ("backups drill", TUNING),
+    ("backups rekey", "from cluster-label dry-run"),
+    ("jobs resume", "resume-within"),
+    ("jobs finish", "resume-within"),
+    ("jobs finish", TUNING),
+];
+const TUNING: &str = "batch-size workers rate max-memory retry-for grace allow-degraded \
+    report metrics-listen metrics-file on-success on-failure hook-timeout ping-url";
+
+fn ignores_variable(command: &str, flag: &str) -> bool {
+    let mut own = IGNORED.iter().filter(|(name, _)| *name == command);
+    own.any(|(_, flags)| flags.split(' ').any(|it| it == flag))
+}
+
+/// The prefixes of the variables that this program reads.
+const READ: [&str; 5] = ["ELYSIACTL_", "WEAVIATE_", "WCD_", "XDG_", "HOME"];
+
+/// The environment variables of a run. `Debug` shows only their names, because some contain keys.
+#[derive(Clone, Default)]
+pub struct Environment {
+    variables: BTreeMap<String, String>,
+    /// The names of variables that this program reads and whose values are not UTF-8.
+    unreadable: Vec<String>,
+}
+
+impl Environment {
+    /// The environment of this process. The parser refuses variables that it reads and that are not UTF-8.
+    pub fn of_process() -> Self {
+        Environment::of_raw(std::env::vars_os())
+    }
+
+    fn of_raw(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Self {
+        let mut environment = Environment::default();
+        for (name, value) in variables {
+            let Ok(name) = name.into_string() else {
+                continue;
+            };
+            match value.into_string() {
+                Ok(value) => {
+                    environment.variables.insert(name, value);
+                }
+                Err(_) if READ.iter().any(|prefix| name.starts_with(prefix)) => {
+                    environment.unreadable.push(name);
+                }
+                Err(_) => {}
+            }
+        }
+        environment
+    }
+
+    /// Refuses variables that are not UTF-8, and variables for flags that must be typed.
+    fn check(&self) -> Result<(), Error> {
+        if let Some(name) = self.unreadable.first() {
+            return Err(Error::new(
+                Kind::Usage,
+                format!("the value of `{name}` in the environment is not UTF-8"),
+            )
+            .with_kept("nothing was changed")
+            .with_hint("set a value in UTF-8, or unset the variable"));
+        }
+        for flag in COMMAND_LINE_ONLY {
+            let variable = variable_of(flag);
+            if self.get(&variable).is_some() {
+                return Err(Error::new(
+                    Kind::Usage,
+                    format!(
+                        "`{variable}` is set, but --{flag} is accepted on the command line only"
+                    ),
+                )
+                .with_kept("nothing was changed")
+                .with_hint(format!(
+                    "unset `{variable}` and pass --{flag} to the command that needs it"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// An environment with these variables.
+    pub fn of<'a>(variables: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        Environment {
+            variables: variables.into_iter().map(owned).collect(),
+            unreadable: Vec::new(),
+        }
+    }
+
+    /// The same without the variables for a server and its key: they are about one server, and a comparison has two.
+    pub fn without_server(&self) -> Self {
+        let is_about_server =
+            |name: &str| name.starts_with("WEAVIATE_") || name.starts_with("WCD_");
+        self.without(is_about_server)
+    }
+
+    /// The same without the variables for which `is_to_go` returns true.
+    pub fn without(&self, is_to_go: impl Fn(&str) -> bool) -> Self {
+        let mut environment = self.clone();
+        environment.variables.retain(|name, _| !is_to_go(name));
+        environment
+    }
+
+    /// The same with this variable.
+    pub(crate) fn with(mut self, name: &str, value: &str) -> Self {
+        self.variables.insert(name.to_owned(), value.to_owned());
+        self
+    }
+
+    /// The value of `name`; an empty value counts as not set.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.variables
+            .get(name)
+            .map(String::as_str)
+            .filter(|value| !value.is_empty())
+    }
+}
+
+impl std::fmt::Debug for Environment {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_set().entries(self.variables.keys()).finish()
+    }
+}
+
+/// The result of parsing words and environment.
+pub(super) struct Layered {
+    pub(super) matches: ArgMatches,
+    pub(super) variables: BTreeMap<String, String>,
+}
+
+pub(super) fn parse(
+    command: &Command,
+    words: Vec<OsString>,
+    environment: &Environment,
+) -> Result<Layered, Refusal> {
+    let read = |words: &[OsString]| command.clone().try_get_matches_from(words);
+    let typed = read(&words).map_err(|error| refusal(&error))?;
+    environment.check().map_err(Refusal::Usage)?;
+    let (added, variables) = additions(command, &typed, environment).map_err(Refusal::Usage)?;
+    if added.is_empty() {
+        return Ok(Layered {
+            matches: typed,
+            variables,
+        });
+    }
+    // After `--` everything is a name.
+    let end = words
+        .iter()
+        .position(|word| word == "--")
+        .unwrap_or(words.len());
+    let (flags, names) = words.split_at(end);
+    let all: Vec<OsString> = [flags, &added, names].concat();
+    let matches = read(&all).map_err(|error| with_variables(&error, &variables))?;
+    Ok(Layered { matches, variables })
+}
+
+/// Names the variable of a flag that the error is about.
+fn with_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> Refusal {
+    let about = [ContextKind::InvalidArg, ContextKind::PriorArg].map(|kind| context(error, kind));
+    let mut flags = about.iter().flat_map(|args| args.split(' '));
+    let named = flags.find_map(|flag| variables.get_key_value(flag.strip_prefix("--")?));
+    match (refusal(error), named) {
+        (Refusal::Usage(error), Some((flag, variable))) => {
+            let hint = format!("--{flag} is set by `{variable}` in the environment");
+            Refusal::Usage(error.with_hint(hint))
+        }
+        (refusal, _) => refusal,
+    }
+}
+
+type Additions = (Vec<OsString>, BTreeMap<String, String>);
+
+fn additions(
+    command: &Command,
+    typed: &ArgMatches,
+    environment: &Environment,
+) -> Result<Additions, Error> {
+    let mut command = command.clone();
+    command.build();
+    let (leaf, matches) = leaf(&command, typed);
+    let below = std::iter::successors(typed.subcommand(), |(_, below)| below.subcommand());
+    let path: Vec<&str> = below.map(|(name, _)| name).collect();
+    let is_typed =
+        |arg: &Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
+    let (mut words, mut variables) = (Vec::new(), BTreeMap::new());
+    for arg in leaf.get_arguments() {
+        let Some((flag, variable, value)) = lookup(arg, environment) else {
+            continue;
+        };
+        if is_typed(arg)
+            || ignores_variable(&path.join(" "), flag)
+            || leaf
+                .get_arguments()
+                .any(|other| is_typed(other) && conflict(leaf, arg, other))
+        {
+            continue;
+        }
+        let added = words_for(arg, flag, &variable, value)?;
+        if !added.is_empty() {
+            variables.insert(flag.to_owned(), variable);
+        }
+        words.extend(added);
+    }
+    Ok((words, variables))
+}
+
+// clap records a conflict on one of the two sides only.
+fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
+    let names = |arg: &Arg, id: &clap::Id| {
+        command
+            .get_arg_conflicts_with(arg)
+            .iter()
+            .any(|found| found.get_id() == id)
+    };
+    names(one, other.get_id()) || names(other, one.get_id())
+}
+
+fn leaf<'a>(command: &'a Command, matches: &'a ArgMatches) -> (&'a Command, &'a ArgMatches) {
+    let mut at = (command, matches);
+    while let Some((name, below)) = at.1.subcommand() {
+        match at.0.find_subcommand(name) {
+            Some(command) => at = (command, below),
+            None => break,
+        }
+    }
+    at
+}
+
+fn lookup<'a>(arg: &'a Arg, environment: &'a Environment) -> Option<(&'a str, String, &'a str)> {
+    let flag = arg.get_long()?;
+    let variable = variable_of(flag);
+    let value = environment.get(&variable)?;
+    Some((flag, variable, value))
+}
+
+fn words_for(arg: &Arg, flag: &str, variable: &str, value: &str) -> Result<Vec<OsString>, Error> {
+    let wrong = |hint: &str| {
+        Error::new(
+            Kind::Usage,
+            format!("`{variable}` has the invalid value `{value}`"),
+        )
+        .with_hint(hint)
+    };
+    let alone = OsString::from(format!("--{flag}"));
+    Ok(match arg.get_action() {
+        ArgAction::Set | ArgAction::Append => vec![format!("--{flag}={value}").into()],
+        ArgAction::SetTrue if is_true(value) => vec![alone],
+        ArgAction::SetTrue if is_false(value) => vec![],
+        ArgAction::SetTrue => return Err(wrong("use 1 or 0")),
+        ArgAction::Count => {
+            let count: u8 = value.parse().map_err(|_| wrong("use a number"))?;
+            vec![alone; usize::from(count)]
+        }
+        _ => vec![],
+    })
+}
+
+pub(super) fn is_true(value: &str) -> bool {
+    ["1", "true", "yes", "on"].contains(&value.to_ascii_lowercase().as_str())
+}
+
+fn is_false(value: &str) -> bool {
+    ["0", "false", "no", "off"].contains(&value.to_ascii_lowercase().as_str())
+}
+
+fn variable_of(flag: &str) -> String {
+    format!("ELYSIACTL_{}", flag.replace('-', "_").to_ascii_uppercase())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::ffi::OsStringExt;
+
+    use super::*;
+
+    #[test]
+    fn a_value_that_is_not_utf8_is_refused_if_the_command_uses_it() {
+        let check = |name: &str| {
+            let value = OsString::from_vec(b"/srv/\xff".to_vec());
+            Environment::of_raw([(OsString::from(name), value)]).check()
+        };
+        for name in ["ELYSIACTL_OUTPUT", "WEAVIATE_API_KEY", "WCD_URL", "HOME"] {
+            let error = check(name).unwrap_err();
+            assert_eq!(
+                error.message(),
+                format!("the value of `{name}` in the environment is not UTF-8")
+            );
+        }
+        assert!(check("LS_COLORS").is_ok());
+    }
+}

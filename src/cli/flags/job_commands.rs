@@ -1,0 +1,187 @@
+//! `jobs`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+
+use super::job::JobFlags;
+use super::keys::DecryptFlags;
+use super::machines::CheckpointFlags;
+use super::{machines, values};
+
+/// Commands for jobs.
+#[derive(Subcommand, Clone, Debug)]
+pub(crate) enum JobsCommand {
+    /// List jobs
+    #[command(alias = "list", after_help = "Example:\n  elysiactl jobs ls")]
+    Ls(JobsLsArgs),
+    /// Show the settings, progress and last error of a job
+    #[command(
+        aliases = ["get", "describe"],
+        after_help = "Example:\n  elysiactl jobs show 7f3c9a1b"
+    )]
+    Show(JobArgs),
+    /// Follow a running job: progress, speed, workers, retries, memory and the last error
+    ///
+    /// The command ends when the job ends, and shows the exit code of the job. Its own exit code is then 0, whatever the
+    /// result of the job.
+    #[command(after_help = "Example:\n  elysiactl jobs watch")]
+    Watch(JobsWatchArgs),
+    /// Continue an unfinished job
+    #[command(after_help = "Example:\n  elysiactl jobs resume 7f3c9a1b --workers 4")]
+    Resume(Box<JobsResumeArgs>),
+    /// Discard an unfinished job: undo its temporary changes and delete its files
+    #[command(after_help = "Example:\n  elysiactl jobs cancel 7f3c9a1b")]
+    Cancel(JobsCancelArgs),
+    /// Delete the records of finished jobs; unfinished jobs are kept
+    #[command(after_help = "Example:\n  elysiactl jobs prune --older-than 30d --dry-run")]
+    Prune(JobsPruneArgs),
+    Finish(Box<FinishArgs>),
+}
+
+/// `jobs ls`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct JobsLsArgs {
+    /// Only unfinished jobs
+    #[arg(long)]
+    pub unfinished: bool,
+    #[command(flatten)]
+    pub place: CheckpointFlags,
+}
+
+/// `jobs watch`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct JobsWatchArgs {
+    /// Id of the job, as `jobs ls` shows it [default: the only running job]
+    #[arg(value_name = "ID")]
+    pub id: Option<String>,
+    #[command(flatten)]
+    pub place: CheckpointFlags,
+    /// Follow all shares of the partitioned job with this name
+    #[arg(long, value_name = "ID", value_parser = machines::run_id, requires = "checkpoint", conflicts_with = "id")]
+    pub run_id: Option<String>,
+}
+
+/// A job.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct JobArgs {
+    /// Id of the job, as `jobs ls` shows it
+    #[arg(value_name = "ID")]
+    pub id: String,
+    #[command(flatten)]
+    pub place: CheckpointFlags,
+}
+
+/// `jobs resume`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct JobsResumeArgs {
+    /// Id of the job, as `jobs ls` shows it
+    #[arg(value_name = "ID")]
+    pub id: String,
+    /// Discard the unfinished job and start over with the same request
+    #[arg(long)]
+    pub restart: bool,
+    /// Do not ask before a restart, or before clearing a collection that the run has not reached yet
+    #[arg(long)]
+    pub force: bool,
+    /// For a restore: take this archive instead of the damaged one of its collection; repeatable
+    #[arg(long, value_name = "FILE")]
+    pub use_archive: Vec<String>,
+    /// Do not wait until the server has indexed the objects; the result says what is queued and unchecked
+    #[arg(long)]
+    pub no_wait_for_index: bool,
+    #[command(flatten)]
+    pub later: LaterRunFlags,
+    /// Like --node-url, for the server of B
+    #[arg(
+        long,
+        value_name = "URL",
+        value_delimiter = ',',
+        help_heading = "Clusters"
+    )]
+    pub target_node_url: Vec<String>,
+}
+
+/// Finish a partitioned job whose shares are all done
+///
+/// The command checks that the shares cover everything, and does the last stages: the count, references, the manifest,
+/// --verify and --keep-last. It exits with 5 and the numbers of the shares that are missing. If the job is finished
+/// already, it exits with the code of the job and runs no hook.
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "Example:\n  elysiactl jobs finish --run-id night-42 --checkpoint s3://backups/jobs"
+)]
+#[command(mut_arg("checkpoint", |it| it.required(true).help("The checkpoint of its tasks")))]
+#[command(mut_arg("resume_within", |it| it.help("Give up if the backup is older than this [default: as for its tasks]")))]
+pub(crate) struct FinishArgs {
+    /// The name of the job, as its tasks have it
+    #[arg(long, value_name = "ID", value_parser = machines::run_id)]
+    pub run_id: String,
+    #[command(flatten)]
+    pub later: LaterRunFlags,
+}
+
+/// What a later run may add to the recorded request.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct LaterRunFlags {
+    /// Confirm that this is the collection of the job, although its server has another address or cannot be recognised
+    #[arg(long)]
+    pub moved: bool,
+    /// Start over if the unfinished backup is older than this [default: as in the first run]
+    #[arg(long, value_name = "TIME", value_parser = values::duration)]
+    pub resume_within: Option<Duration>,
+    #[command(flatten)]
+    pub keys: DecryptFlags,
+    /// File with a second private key that opens the index of a base and no object; for a writer without a lasting disk
+    #[arg(long, value_name = "FILE")]
+    pub index_key: Option<PathBuf>,
+    #[command(flatten)]
+    pub job: JobFlags,
+}
+
+/// `jobs cancel`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct JobsCancelArgs {
+    /// Id of the job, as `jobs ls` shows it
+    #[arg(value_name = "ID")]
+    pub id: String,
+    /// Also delete the collection that the restore created
+    #[arg(long)]
+    pub remove_target: bool,
+    /// Confirm that this is the collection of the job, although its server has another address or cannot be recognised
+    #[arg(long)]
+    pub moved: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub force: bool,
+    #[command(flatten)]
+    pub place: CheckpointFlags,
+}
+
+/// `jobs prune`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct JobsPruneArgs {
+    /// Only jobs that started longer ago than this
+    #[arg(long, value_name = "TIME", default_value = "30d", value_parser = values::duration)]
+    pub older_than: Duration,
+    /// Print what would be deleted
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    pub place: CheckpointFlags,
+}
+
+impl JobsCommand {
+    /// The job or the run that the command is about.
+    pub fn id(&self) -> Option<&String> {
+        match self {
+            JobsCommand::Ls(_) | JobsCommand::Prune(_) => None,
+            JobsCommand::Show(args) => Some(&args.id),
+            JobsCommand::Watch(args) => args.id.as_ref(),
+            JobsCommand::Resume(args) => Some(&args.id),
+            JobsCommand::Cancel(args) => Some(&args.id),
+            JobsCommand::Finish(args) => Some(&args.run_id),
+        }
+    }
+}

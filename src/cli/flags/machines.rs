@@ -1,0 +1,67 @@
+//! Flags for jobs that lose their machine or run on many.
+
+use clap::Args;
+
+use crate::commands::request::{Partition, Task};
+use crate::error::Result;
+
+/// More shares than a scheduler starts for one job.
+const MOST_SHARES: u32 = 10_000;
+
+/// Where a job is kept.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Many machines")]
+pub(crate) struct CheckpointFlags {
+    /// Keep the job at this folder or bucket, so that it continues on any machine
+    #[arg(long, value_name = "DEST")]
+    pub checkpoint: Option<String>,
+}
+
+/// The share of one task.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Many machines")]
+pub(crate) struct PartitionFlags {
+    /// Do share I of N of one job, with I from 0; the task that finds all shares done finishes the job
+    #[arg(long, value_name = "I/N", value_parser = partition, requires_all = ["run_id", "checkpoint"], conflicts_with = "restart")]
+    pub partition: Option<(u32, u32)>,
+    /// The name of that job: the same for all its tasks, and new for each job
+    #[arg(long, value_name = "ID", value_parser = run_id, requires = "partition")]
+    pub run_id: Option<String>,
+}
+
+impl PartitionFlags {
+    pub(super) fn share(&self) -> Option<Partition> {
+        let ((index, count), run_id) = self.partition.zip(self.run_id.clone())?;
+        Some(Partition {
+            run_id,
+            count,
+            task: Task::Share(index),
+        })
+    }
+}
+
+fn partition(text: &str) -> Result<(u32, u32), String> {
+    let numbers = text.split_once('/');
+    match numbers.and_then(|(index, count)| index.parse().ok().zip(count.parse().ok())) {
+        None => Err("expected the number of the share and the number of all, such as 0/8".into()),
+        Some((_, count)) if !(1..=MOST_SHARES).contains(&count) => {
+            Err(format!("a job has 1 to {MOST_SHARES} shares"))
+        }
+        Some((index, count)) if index >= count => Err(format!(
+            "the shares of {count} have the numbers 0 to {}",
+            count - 1
+        )),
+        Some(both) => Ok(both),
+    }
+}
+
+/// It is the name of a folder, and stands in printed commands.
+pub(super) fn run_id(text: &str) -> Result<String, String> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+    let is_name = text.len() <= 128
+        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && text.chars().all(is_plain);
+    let wanted =
+        "expected at most 128 letters, digits, `-`, `_` and `.`, with a letter or a digit first";
+    is_name.then(|| text.to_owned()).ok_or(wanted.to_owned())
+}

@@ -1,0 +1,245 @@
+//! The command line as one tree of structs. This module does not know what a command does.
+//!
+//! Flags with one purpose are a struct with a heading, flattened into the commands that have them. A flag that follows
+//! such a struct stands under the same heading, unless it names another. [`CommandLine::parse`] adds flags from the
+//! environment (`ELYSIACTL_<FLAG>`) and expands lists. Every mistake is a usage error.
+
+pub mod backup;
+pub mod backups;
+pub mod check;
+pub mod clear;
+pub mod collections;
+pub mod compare;
+pub mod copy;
+pub mod env_file;
+mod environment;
+#[cfg(test)]
+mod fuzz_tests;
+pub mod globals;
+mod help;
+pub mod job;
+pub mod job_commands;
+pub mod keys;
+pub mod machines;
+pub mod pages;
+pub mod receiver;
+pub mod restore;
+pub mod servers;
+pub mod subset;
+pub mod tools;
+pub mod tree;
+pub mod values;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
+
+use super::exit::ExitCode;
+use crate::error::{Error, Kind};
+pub use environment::Environment;
+use globals::{ConnectionArgs, OutputArgs};
+use tree::Cli;
+pub(crate) use tree::Command;
+
+/// Why there is no command to run.
+#[derive(Debug)]
+pub enum Refusal {
+    /// Help or the version (0, to stdout), or the help for a missing command (2, to stderr).
+    Text {
+        /// The text to print, with line ends.
+        text: String,
+        /// The exit code.
+        code: ExitCode,
+    },
+    /// The command line is wrong.
+    Usage(Error),
+}
+
+/// The complete command.
+pub fn command() -> clap::Command {
+    help::arrange(globals::shorten(Cli::command()))
+}
+
+/// A valid command line.
+#[derive(Clone, Debug)]
+pub(crate) struct CommandLine {
+    pub command: Command,
+    pub globals: Globals,
+    pub output: OutputArgs,
+    pub matches: ArgMatches,
+}
+
+/// The flags about the server and the state directory, with their origins.
+#[derive(Clone, Debug)]
+pub(crate) struct Globals {
+    pub connection: ConnectionArgs,
+    /// The variable of each flag that was set by the environment, by the flag's name (`api-key-file`).
+    pub variables: BTreeMap<String, String>,
+}
+
+impl CommandLine {
+    /// Parses the words, the name of the program first.
+    pub fn parse(
+        words: impl IntoIterator<Item = OsString>,
+        environment: &Environment,
+    ) -> Result<Self, Refusal> {
+        let layered = environment::parse(&command(), Vec::from_iter(words), environment)?;
+        let mut cli = Cli::from_arg_matches(&layered.matches).map_err(|error| refusal(&error))?;
+        match &mut cli.command {
+            Command::Col(command) => command.expand().map_err(Refusal::Usage)?,
+            Command::Backups(command) => command.expand().map_err(Refusal::Usage)?,
+            _ => {}
+        }
+        Ok(CommandLine {
+            command: cli.command,
+            globals: Globals {
+                connection: cli.connection,
+                variables: layered.variables,
+            },
+            output: cli.output,
+            matches: layered.matches,
+        })
+    }
+
+    /// The words of a flag, by the name of its member (`max_memory`), if it was typed or set by its variable. A job
+    /// records these words, and the structs cannot tell them from a default.
+    pub fn given(&self, id: &str) -> Option<Vec<OsString>> {
+        let mut matches = &self.matches;
+        while let Some((_, below)) = matches.subcommand() {
+            matches = below;
+        }
+        let values = matches.try_get_raw(id).ok()??;
+        let is_given = matches.value_source(id) == Some(ValueSource::CommandLine);
+        is_given.then(|| values.map(OsString::from).collect())
+    }
+}
+
+/// True if the words ask for JSON output, to report an invalid command line in the same way.
+pub fn wants_json(words: &[OsString], environment: &Environment) -> bool {
+    let is_typed = words
+        .iter()
+        .take_while(|word| *word != "--")
+        .any(|word| word == "--json");
+    is_typed
+        || environment
+            .get("ELYSIACTL_JSON")
+            .is_some_and(environment::is_true)
+}
+
+/// Turns clap's error into a message and a hint.
+fn refusal(error: &clap::Error) -> Refusal {
+    match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Refusal::Text {
+            text: error.to_string(),
+            code: ExitCode::DONE,
+        },
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => Refusal::Text {
+            text: error.to_string(),
+            code: ExitCode::USAGE,
+        },
+        _ => Refusal::Usage(usage(error)),
+    }
+}
+
+fn usage(error: &clap::Error) -> Error {
+    let (message, hint) = match error.kind() {
+        ErrorKind::MissingRequiredArgument => (
+            format!(
+                "missing argument: {}",
+                context(error, ContextKind::InvalidArg)
+            ),
+            Some(usage_line(error)),
+        ),
+        ErrorKind::InvalidSubcommand => unknown_command(error),
+        ErrorKind::UnknownArgument => unknown_argument(error),
+        _ => words_of(error),
+    };
+    let hint = hint.unwrap_or_else(|| format!("run `{} --help`", asked_command(error)));
+    Error::new(Kind::Usage, message.replace('\'', "`")).with_hint(hint.replace('\'', "`"))
+}
+
+/// clap's own message, and the hint of a value's parser.
+fn words_of(error: &clap::Error) -> (String, Option<String>) {
+    let text = error.to_string();
+    let first = text.split("\n\n").next().unwrap_or(&text).trim();
+    let lines = first.trim_start_matches("error: ").lines();
+    let first = lines.map(str::trim).collect::<Vec<_>>().join(" ");
+    if let Some((message, hint)) = first.split_once(values::HINT) {
+        return (message.to_owned(), Some(hint.to_owned()));
+    }
+    let meant = context(error, ContextKind::SuggestedValue);
+    let hint = (!meant.is_empty()).then(|| format!("did you mean `{meant}`?"));
+    (first, hint)
+}
+
+fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
+    let typed = context(error, ContextKind::InvalidArg);
+    let meant = context(error, ContextKind::SuggestedArg);
+    let what = if typed.starts_with('-') {
+        "flag"
+    } else {
+        "argument"
+    };
+    let hint = match meant.as_str() {
+        "" => usage_line(error),
+        meant => format!("did you mean `{meant}`?"),
+    };
+    (format!("unknown {what} `{typed}`"), Some(hint))
+}
+
+/// Suggests `elysiactl col backup` for `elysiactl backup`.
+fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
+    let typed = context(error, ContextKind::InvalidSubcommand);
+    let command = command();
+    let groups = command.get_subcommands();
+    let mut groups = groups.filter(|group| group.find_subcommand(&typed).is_some());
+    let meant = context(error, ContextKind::SuggestedSubcommand);
+    let hint = match (groups.next(), meant.as_str()) {
+        (Some(group), _) => Some(format!("elysiactl {} {typed}", group.get_name())),
+        (None, "") => None,
+        (None, meant) => Some(format!("{} {meant}", asked_command(error))),
+    };
+    let hint = hint.map(|meant| format!("did you mean `{meant}`?"));
+    (format!("unknown command `{typed}`"), hint)
+}
+
+fn context(error: &clap::Error, kind: ContextKind) -> String {
+    match error.get(kind) {
+        Some(ContextValue::String(text)) => text.clone(),
+        // The first suggestion is the most similar.
+        Some(ContextValue::Strings(texts)) if kind == ContextKind::SuggestedSubcommand => {
+            texts.first().cloned().unwrap_or_default()
+        }
+        Some(ContextValue::Strings(texts)) => texts.join(" "),
+        Some(ContextValue::StyledStr(text)) => text.to_string(),
+        _ => String::new(),
+    }
+}
+
+/// "usage: elysiactl col show [OPTIONS] <NAME>..."
+fn usage_line(error: &clap::Error) -> String {
+    let usage = context(error, ContextKind::Usage);
+    let words = usage.split_whitespace().skip(1);
+    format!("usage: {}", words.collect::<Vec<_>>().join(" "))
+}
+
+/// The command that was typed, such as "elysiactl col backup".
+fn asked_command(error: &clap::Error) -> String {
+    let usage = context(error, ContextKind::Usage);
+    let words = usage.split_whitespace().skip(1);
+    let command: Vec<&str> = words
+        .take_while(|word| word.starts_with(|first: char| first.is_ascii_lowercase()))
+        .collect();
+    match command.is_empty() {
+        true => "elysiactl".to_owned(),
+        false => command.join(" "),
+    }
+}
+
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod tests_of_flags;

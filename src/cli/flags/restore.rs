@@ -1,0 +1,281 @@
+//! `col restore`.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use clap::Args;
+use jiff::Timestamp;
+
+use super::backups::destination;
+use super::job::{JobFlags, ResumeArgs};
+use super::keys::DecryptFlags;
+use super::machines::PartitionFlags;
+use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
+use super::subset::SelectionFlags;
+use super::values;
+use crate::archive::{ColumnOptions, VectorType};
+use crate::error::{Error, Kind, Result};
+use crate::model::CollectionName;
+use crate::storage::Destination;
+
+/// The job whose rejects are sent again has these settings.
+const NOT_WITH_RETRIES: &str = "files names name_suffix skip_data merge on_conflict force schema schema_patch vectorizer \
+    replication_factor shards tenants filter ids properties skip_vectors revectorize skip_references \
+    verify from latest flat derive_ids tenant_for_all coerce_dates id_column vector_column run at \
+    exclude cluster_label use_archive with_access partition column properties_from vector_type";
+
+/// Restore collections from archives
+///
+/// Each archive is checked before anything is written. Objects that the server rejects are listed in rejects.jsonl with
+/// the reason, and the exit code is 3.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "Examples:\n  \
+    elysiactl col restore --from ./backups --latest Article --verify --resume\n  \
+    elysiactl col restore --from ./backups --run latest --verify --resume\n  \
+    elysiactl col restore ./backups/Article_full_20260201_103000.json --name ArticleCopy")]
+#[command(mut_arg("vectorizer", |it| it.conflicts_with("revectorize")))]
+pub(crate) struct RestoreArgs {
+    /// Archives: paths, a glob, or @FILE; with --from also ids, `latest` or `latest:COLLECTION`; `-` is standard input.
+    /// With --latest, --run or --at: collections
+    #[arg(value_name = "FILE", required_unless_present_any = ["latest", "run", "at", "retry_rejects"])]
+    pub files: Vec<String>,
+    /// Print the plan and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation; protected collections are still refused
+    #[arg(long)]
+    pub force: bool,
+    /// Afterwards compare the collection with the archive
+    #[arg(long)]
+    pub verify: bool,
+    #[command(flatten)]
+    pub choice: ChoiceFlags,
+    #[command(flatten)]
+    pub selection: SelectionFlags,
+    /// Restore the definition only
+    #[arg(long, conflicts_with_all = ["filter", "ids"])]
+    pub skip_data: bool,
+    /// Leave out the cross-references and the properties that hold them
+    #[arg(long)]
+    pub skip_references: bool,
+    #[command(flatten)]
+    pub keys: DecryptFlags,
+    #[command(flatten)]
+    pub write: WriteFlags,
+    /// Name of the new collection [default: as archived]; OLD=NEW for one of several, repeatable
+    #[arg(long = "name", value_name = "NEW")]
+    pub names: Vec<String>,
+    /// Append this to the name of every collection
+    #[arg(long, value_name = "S", conflicts_with = "names")]
+    pub name_suffix: Option<String>,
+    /// Only send the rejected objects of this finished restore again, from its archive to its collection
+    #[arg(long, value_name = "JOB", conflicts_with_all = NOT_WITH_RETRIES.split(' '))]
+    pub retry_rejects: Option<String>,
+    #[command(flatten)]
+    pub definition: DefinitionFlags,
+    /// Create the collection from this definition instead of the archived one, or because the file has none
+    #[arg(long, value_name = "FILE")]
+    pub schema: Option<PathBuf>,
+    #[command(flatten)]
+    pub foreign: ForeignArgs,
+    /// Read the column FROM as the property or vector TO, or as id or tenant; FROM= leaves it out
+    #[arg(long, value_name = "FROM=TO")]
+    pub column: Vec<String>,
+    /// The member that holds the properties, such as payload, metadata or _source [default: properties]
+    #[arg(long, value_name = "MEMBER")]
+    pub properties_from: Option<String>,
+    /// The type of the numbers in vectors that are stored as bytes [default: f32]
+    #[arg(long, value_name = "TYPE", value_parser = ["f16", "bf16", "f32", "f64", "i8"])]
+    pub vector_type: Option<String>,
+    #[command(flatten)]
+    pub access: AccessFlags,
+    #[command(flatten)]
+    pub resume: ResumeArgs,
+    #[command(flatten)]
+    pub partition: PartitionFlags,
+    #[command(flatten)]
+    pub job: JobFlags,
+}
+
+/// Chooses archives at a destination.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Selection")]
+pub(crate) struct ChoiceFlags {
+    /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER
+    #[arg(long, value_name = "DEST")]
+    pub from: Option<String>,
+    /// Restore the last complete archive of each collection at --from
+    #[arg(long, requires = "from")]
+    pub latest: bool,
+    /// Take exactly the archives of this run: an id from `backups ls --runs`, or `latest`
+    #[arg(long, value_name = "ID", requires = "from", conflicts_with_all = ["latest", "at"])]
+    pub run: Option<String>,
+    /// Take the last run that has ended by this time, such as "2026-02-01 10:30" (UTC), or 3d for three days ago
+    #[arg(long, value_name = "TIME", value_parser = values::time, requires = "from", conflicts_with = "latest")]
+    pub at: Option<Timestamp>,
+    /// Take this archive instead of the chosen one of its collection: a path or an id; repeatable
+    #[arg(long, value_name = "FILE")]
+    pub use_archive: Vec<String>,
+    /// Leave out these collections: names, a comma list, a glob, or @FILE
+    #[arg(long, value_name = "COLLECTION")]
+    pub exclude: Vec<String>,
+    /// Only archives of the cluster with this label or address
+    #[arg(long, value_name = "LABEL")]
+    pub cluster_label: Option<String>,
+}
+
+impl ChoiceFlags {
+    /// True if the command names collections, and not archives.
+    pub fn is_by_collection(&self) -> bool {
+        self.latest || self.run.is_some() || self.at.is_some()
+    }
+}
+
+/// What a file of another program leaves open.
+#[derive(Args, Clone, Debug, Default)]
+#[command(next_help_heading = "Files of other programs")]
+pub struct ForeignArgs {
+    /// Treat all other members of an object as its properties
+    #[arg(long)]
+    pub flat: bool,
+    /// Turn ids that are not UUIDs into UUIDs, as the clients of Weaviate do
+    #[arg(long)]
+    pub derive_ids: bool,
+    /// The tenant of objects that name none
+    #[arg(long, value_name = "TENANT", help_heading = "Target")]
+    pub tenant_for_all: Option<String>,
+    /// Add the missing time or zone to dates: 2024-01-01 becomes 2024-01-01T00:00:00Z
+    #[arg(long)]
+    pub coerce_dates: bool,
+    /// The member or column with the ids [default: id or uuid]
+    #[arg(long, value_name = "NAME")]
+    pub id_column: Option<String>,
+    /// The member or column with the vectors [default: vector]
+    #[arg(long, value_name = "NAME")]
+    pub vector_column: Option<String>,
+}
+
+impl RestoreArgs {
+    pub(super) fn expand(&mut self) -> Result<()> {
+        if self.retry_rejects.is_some() {
+            return Ok(());
+        }
+        self.files = match self.choice.is_by_collection() {
+            true => values::expand_some(&self.files, "collections")?,
+            // Standard input.
+            false if self.files == ["-"] => self.files.clone(),
+            false => expand_archives(&self.files, self.choice.from.as_deref())?,
+        };
+        self.names = values::expand_list(&self.names)?;
+        self.selection.expand(Some(self.files.len()))?;
+        match self.choice.is_by_collection() {
+            // Their number is not known yet.
+            true => Ok(()),
+            false => self.check_names(),
+        }
+    }
+
+    /// Refuses new names that do not fit the archives, and a comparison that must fail.
+    pub fn check_names(&self) -> Result<()> {
+        check_verifiable(self.write.merge && self.skip_references, self.verify)?;
+        check_renames(&self.names, self.files.len())
+    }
+
+    pub fn columns(&self) -> Result<ColumnOptions> {
+        let mut renames = std::collections::BTreeMap::new();
+        for pair in &self.column {
+            let wrong = |what: &str| Error::new(Kind::Usage, format!("--column: `{pair}` {what}"));
+            let (from, to) = pair
+                .rsplit_once('=')
+                .ok_or_else(|| wrong("is not FROM=TO"))?;
+            if renames
+                .insert(from.to_owned(), to.trim().to_owned())
+                .is_some()
+            {
+                return Err(wrong("names a column for the second time"));
+            }
+        }
+        let vector_type = self.vector_type.as_deref().map(|name| match name {
+            "f16" => VectorType::F16,
+            "bf16" => VectorType::Bf16,
+            "f64" => VectorType::F64,
+            "i8" => VectorType::I8,
+            _ => VectorType::F32,
+        });
+        Ok(ColumnOptions {
+            renames,
+            properties_from: self.properties_from.clone(),
+            vector_type,
+        })
+    }
+}
+
+/// The new names: `(None, NEW)` for a single archive, `(Some(OLD), NEW)` for each of several archives.
+pub(crate) fn renames(names: &[String]) -> Vec<(Option<String>, String)> {
+    let pair = |name: &String| match name.split_once('=') {
+        Some((old, new)) => (Some(old.trim().to_owned()), new.trim().to_owned()),
+        None => (None, name.clone()),
+    };
+    names.iter().map(pair).collect()
+}
+
+pub(crate) fn check_verifiable(keeps_references: bool, verify: bool) -> Result<()> {
+    if keeps_references && verify {
+        return Err(Error::new(
+            Kind::Usage,
+            "--verify cannot be used with --merge and --skip-references: existing objects keep their references",
+        )
+        .with_kept("nothing was changed")
+        .with_hint("run the command without --verify"));
+    }
+    Ok(())
+}
+
+/// Refuses a single new name for several archives.
+pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    for old in renames(names).into_iter().filter_map(|(old, _)| old) {
+        if !seen.insert(CollectionName::parse(&old)?) {
+            return Err(Error::new(
+                Kind::Usage,
+                format!("--name renames `{old}` twice"),
+            ));
+        }
+    }
+    if renames(names).iter().any(|(old, _)| old.is_none()) && (archives != 1 || names.len() > 1) {
+        return Err(Error::new(
+            Kind::Usage,
+            "one new name cannot be given to several collections",
+        )
+        .with_hint("write --name OLD=NEW for each of them, or --name-suffix <S>; to put several files into one collection, restore them one after another, from the second one on with --merge"));
+    }
+    Ok(())
+}
+
+/// The archives that are named: paths, and with `from` also ids, which are resolved later.
+pub(super) fn expand_archives(typed: &[String], from: Option<&str>) -> Result<Vec<String>> {
+    let Some(from) = from else {
+        let files = values::expand_files(typed)?;
+        return files.iter().map(|file| archive(file)).collect();
+    };
+    destination(from)?;
+    let mut files = Vec::new();
+    for word in values::expand_some(typed, "archives")? {
+        match is_path(&word) {
+            true => files.extend(expand_archives(&[word], None)?),
+            false => files.push(word),
+        }
+    }
+    Ok(files)
+}
+
+/// True for a path, false for an id or a name at a destination.
+pub fn is_path(word: &str) -> bool {
+    word.contains('/') || word.starts_with("file:")
+}
+
+/// The path of an archive.
+fn archive(typed: &str) -> Result<String> {
+    let parsed = Destination::parse(typed)?;
+    Ok(parsed.path().display().to_string())
+}

@@ -1,0 +1,131 @@
+//! Tests that hold for every flag of every command.
+
+use std::collections::BTreeSet;
+
+use super::collections::ColCommand;
+use super::tests::{error_of, typed, typed_with};
+use super::*;
+
+/// The commands without commands below them, with their words.
+fn leaves() -> Vec<(String, clap::Command)> {
+    let mut program = command();
+    program.build();
+    let (mut open, mut found) = (vec![(String::new(), &program)], Vec::new());
+    while let Some((path, command)) = open.pop() {
+        let below = command
+            .get_subcommands()
+            .filter(|it| it.get_name() != "help");
+        open.extend(below.map(|it| (format!("{path} {}", it.get_name()), it)));
+        if !command.has_subcommands() {
+            found.push((path.trim().to_owned(), command.clone()));
+        }
+    }
+    found
+}
+
+/// The source code below `folder`, without tests.
+fn sources(folder: &std::path::Path) -> String {
+    let read = |entry: std::fs::DirEntry| match entry.path() {
+        path if path.is_dir() => sources(&path),
+        _ if entry.file_name().to_string_lossy().contains("tests") => String::new(),
+        path => {
+            let file = std::fs::read_to_string(path).unwrap();
+            file.split("mod tests {").next().unwrap().to_owned()
+        }
+    };
+    std::fs::read_dir(folder)
+        .unwrap()
+        .flatten()
+        .map(read)
+        .collect()
+}
+
+/// The compiler cannot tell, because the code that clap derives touches every member.
+#[test]
+fn every_flag_is_used_by_the_program() {
+    let sources = sources(concat!(env!("CARGO_MANIFEST_DIR"), "/src/cli").as_ref());
+    fn word(text: &str) -> &str {
+        text.split(|it: char| !it.is_alphanumeric() && it != '_')
+            .next()
+            .unwrap()
+    }
+    let read: BTreeSet<&str> = sources.split('.').map(word).collect();
+    // They are used before the flags are parsed, or request what the run does by default.
+    let excused = "help env_file include_data include_vectors keep_schema";
+    for (path, leaf) in leaves() {
+        for id in leaf.get_arguments().map(|it| it.get_id().as_str()) {
+            let is_used = read.contains(id) || excused.split(' ').any(|it| it == id);
+            assert!(is_used, "`{id}` of `{path}` is read by nobody");
+        }
+    }
+}
+
+#[test]
+fn flags_that_confirm_or_override_cannot_be_set_by_variables() {
+    for (flag, words) in [
+        ("force", "col clear A"),
+        ("restart", "col backup A"),
+        ("moved", "col ls"),
+        ("remove-target", "jobs cancel 7"),
+        ("revectorize", "col restore f"),
+        ("insecure-skip-verify", "health"),
+        ("activate-tenants", "col backup A"),
+        ("with-inactive", "col clear A"),
+        ("with-new", "col rm A"),
+        ("block-writes", "col copy A B"),
+        ("leave-blocked", "col copy A B"),
+    ] {
+        let variable = format!("ELYSIACTL_{}", flag.replace('-', "_").to_uppercase());
+        for value in ["1", "0", "x"] {
+            assert_eq!(
+                error_of(typed_with(words, &[(&variable, value)])),
+                format!(
+                    "error: `{variable}` is set, but --{flag} is accepted on the command line only\n  \
+                     kept: nothing was changed\n  hint: unset `{variable}` and pass --{flag} to the command that needs it"
+                )
+            );
+        }
+        assert!(typed_with(words, &[(&variable, "")]).is_ok(), "{flag}");
+    }
+}
+
+#[test]
+fn aliases_of_commands_and_several_collections_are_accepted() {
+    for words in [
+        "col list",
+        "collection ls",
+        "col delete A B --force",
+        "col remove A",
+        "col describe A B",
+        "job list",
+    ] {
+        assert!(typed(words).is_ok(), "{words}");
+    }
+    let Command::Col(ColCommand::Rm(args)) = typed("col rm A,B C").unwrap().command else {
+        panic!("not a removal")
+    };
+    assert_eq!(args.names, ["A", "B", "C"]);
+}
+
+#[test]
+fn the_help_of_a_command_has_one_short_section_of_global_options() {
+    let mut command = command();
+    let root = command.render_long_help().to_string();
+    assert!(
+        root.contains("--ca-cert") && root.contains("--log-format"),
+        "{root}"
+    );
+    let backup = command.find_subcommand_mut("col").unwrap();
+    backup.build();
+    let backup = backup.find_subcommand_mut("backup").unwrap();
+    let help = backup.render_long_help().to_string();
+    let (_, globals) = help.split_once("Global options").expect("a section");
+    assert!(
+        globals.contains("--url") && !help.contains("--ca-cert"),
+        "{help}"
+    );
+    assert!(
+        help.contains("parquet: A folder of Parquet files"),
+        "{help}"
+    );
+}

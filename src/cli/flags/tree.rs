@@ -1,0 +1,179 @@
+//! All commands, and what the program must know of each before it runs.
+
+use clap::{Parser, Subcommand};
+
+use super::backups::BackupsCommand;
+use super::collections::ColCommand;
+use super::globals::{ConnectionArgs, OutputArgs};
+use super::job::{JobFlags, MonitoringArgs};
+use super::job_commands::{JobsCommand, LaterRunFlags};
+use super::keys::{KeyCommand, KeySettings};
+use super::tools::{CompletionsArgs, ConfigCommand, DemoArgs, ManArgs, SandboxArgs};
+use crate::commands::request::Partition;
+
+/// What `--version` prints; `-V` prints only the number.
+pub(crate) const VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    "\ncommit: ",
+    env!("BUILD_COMMIT"),
+    "\ntarget: ",
+    env!("BUILD_TARGET"),
+    "\nfeatures: json, jsonl, parquet; gzip, zstd, lz4; s3, gs, az",
+);
+
+/// Back up, restore, copy, clear, compare and verify collections of a Weaviate vector database
+///
+/// A job can be killed at any time and continues from its last checkpoint when the same command runs again with --resume.
+/// Exit code 0 means complete; 3 means finished, but incomplete; 4 and 5 mean that the job can be resumed.
+#[derive(Parser, Clone, Debug)]
+#[command(
+    name = "elysiactl",
+    bin_name = "elysiactl",
+    version,
+    long_version = VERSION,
+    max_term_width = 100,
+    after_help = "Example:\n  elysiactl col backup Article -o ./backups --resume\n\n\
+                  Most flags may also be set in the environment as ELYSIACTL_<FLAG>, such as ELYSIACTL_WORKERS=4."
+)]
+pub(crate) struct Cli {
+    #[command(subcommand)]
+    pub command: Command,
+    #[command(flatten)]
+    pub connection: ConnectionArgs,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// What to do.
+#[derive(Subcommand, Clone, Debug)]
+pub(crate) enum Command {
+    /// Back up, restore, copy, clear, compare and list collections
+    #[command(subcommand, aliases = ["collection", "collections"], after_help = "Example:\n  elysiactl col ls")]
+    Col(ColCommand),
+    /// List, check, drill and delete archives
+    #[command(
+        subcommand,
+        after_help = "Example:\n  elysiactl backups ls --from ./backups"
+    )]
+    Backups(BackupsCommand),
+    /// List, resume and discard jobs
+    #[command(
+        subcommand,
+        alias = "job",
+        after_help = "Example:\n  elysiactl jobs ls"
+    )]
+    Jobs(JobsCommand),
+    /// Show whether the server is ready, its version and its nodes
+    #[command(after_help = "Example:\n  elysiactl health --url http://localhost:8080")]
+    Health,
+    /// Show the settings
+    #[command(subcommand, after_help = "Example:\n  elysiactl config show")]
+    Config(ConfigCommand),
+    /// Print a completion script for a shell
+    #[command(
+        after_help = "Example:\n  elysiactl completions bash > /etc/bash_completion.d/elysiactl"
+    )]
+    Completions(CompletionsArgs),
+    /// Print a manual page
+    #[command(after_help = "Example:\n  elysiactl man col backup | man -l -")]
+    Man(ManArgs),
+    /// Run a small Weaviate-compatible server with its data in memory
+    #[command(after_help = "Example:\n  elysiactl sandbox --port 0 --objects 1000")]
+    Sandbox(SandboxArgs),
+    /// Show a backup that is killed, resumed, restored and compared; needs no server
+    #[command(after_help = "Example:\n  elysiactl demo")]
+    Demo(DemoArgs),
+    /// Make keys for encrypted archives
+    #[command(
+        subcommand,
+        after_help = "Example:\n  elysiactl key new backup.key > backup.pub"
+    )]
+    Key(KeyCommand),
+}
+
+impl Command {
+    /// True if the run prints its plan and changes nothing.
+    pub fn is_dry_run(&self) -> bool {
+        match self {
+            Self::Col(ColCommand::Create(args)) => args.dry_run,
+            Self::Col(ColCommand::Rm(args)) => args.dry_run,
+            Self::Col(ColCommand::Backup(args)) => args.dry_run,
+            Self::Col(ColCommand::Restore(args)) => args.dry_run,
+            Self::Col(ColCommand::Clear(args)) => args.dry_run,
+            Self::Col(ColCommand::Copy(args)) => args.dry_run,
+            Self::Col(ColCommand::Check(args)) => args.repair && args.dry_run,
+            Self::Backups(BackupsCommand::Prune(args)) => args.dry_run,
+            Self::Backups(BackupsCommand::Drill(args)) => args.dry_run,
+            Self::Backups(BackupsCommand::Rekey(args)) => args.dry_run,
+            Self::Jobs(JobsCommand::Prune(args)) => args.dry_run,
+            _ => false,
+        }
+    }
+
+    /// The flags of a command that continues a recorded request.
+    pub fn later_run(&self) -> Option<&LaterRunFlags> {
+        match self {
+            Self::Jobs(JobsCommand::Resume(args)) => Some(&args.later),
+            Self::Jobs(JobsCommand::Finish(args)) => Some(&args.later),
+            _ => None,
+        }
+    }
+
+    fn job(&self) -> Option<&JobFlags> {
+        Some(match self {
+            Self::Col(ColCommand::Backup(args)) => &args.job,
+            Self::Col(ColCommand::Restore(args)) => &args.job,
+            Self::Col(ColCommand::Clear(args)) => &args.job,
+            Self::Col(ColCommand::Copy(args)) => &args.job,
+            _ => &self.later_run()?.job,
+        })
+    }
+
+    /// Who learns about the job; `None` if the command runs none.
+    pub fn monitoring(&self) -> Option<MonitoringArgs> {
+        match self {
+            _ if self.is_dry_run() => None,
+            Self::Col(ColCommand::Check(args)) => args.repair.then(MonitoringArgs::default),
+            Self::Backups(BackupsCommand::Drill(args)) => Some(args.tuning.monitoring.clone()),
+            _ => Some(self.job()?.tuning.monitoring.clone()),
+        }
+    }
+
+    pub fn checkpoint(&self) -> Option<&str> {
+        let place = match self {
+            Self::Jobs(JobsCommand::Ls(args)) => &args.place,
+            Self::Jobs(JobsCommand::Show(args)) => &args.place,
+            Self::Jobs(JobsCommand::Watch(args)) => &args.place,
+            Self::Jobs(JobsCommand::Cancel(args)) => &args.place,
+            Self::Jobs(JobsCommand::Prune(args)) => &args.place,
+            _ => &self.job()?.place,
+        };
+        place.checkpoint.as_deref()
+    }
+
+    pub fn partition(&self) -> Option<Partition> {
+        match self {
+            Self::Col(ColCommand::Backup(args)) => args.partition.share(),
+            Self::Col(ColCommand::Restore(args)) => args.partition.share(),
+            _ => None,
+        }
+    }
+
+    /// The keys that the flags name; `None` if the command opens no archive.
+    pub fn keys(&self) -> Option<KeySettings> {
+        Some(match self {
+            Self::Col(ColCommand::Backup(args)) => args.keys.settings(args.index_key.as_ref()),
+            Self::Col(ColCommand::Create(args)) => args.keys.settings(None),
+            Self::Col(ColCommand::Restore(args)) => args.keys.settings(None),
+            Self::Col(ColCommand::Clear(args)) => args.keys.settings(None),
+            Self::Col(ColCommand::Verify(args)) => args.keys.settings(None),
+            Self::Col(ColCommand::Diff(args)) => args.keys.settings(None),
+            Self::Backups(BackupsCommand::Drill(args)) => args.keys.settings(None),
+            Self::Backups(BackupsCommand::Rekey(args)) => args.keys.settings(None),
+            _ => {
+                let later = self.later_run()?;
+                later.keys.settings(later.index_key.as_ref())
+            }
+        })
+    }
+}
