@@ -44,3 +44,4 @@ mod selections;
 mod stale_moves;
 mod tables;
 mod terminal;
+mod variables;

@@ -15,7 +15,7 @@ use super::{Refusal, context, refusal};
 use crate::error::{Error, Kind};
 
 /// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
-const COMMAND_LINE_ONLY: &[&str] = &[
+pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
     "force",
     "repair",
     "retire",
@@ -35,26 +35,24 @@ const COMMAND_LINE_ONLY: &[&str] = &[
 ];
 
 /// Flags whose variables a command ignores, because they are set for another one: `ELYSIACTL_EXCLUDE`, set for backups,
-/// must not leave collections out of a restore.
+/// must not leave collections out of a restore. A variable that protects or reports is never ignored.
 pub(super) const IGNORED: &[(&str, &str)] = &[
     ("col create", "replication-factor shards vectorizer"),
-    ("col restore", "exclude cluster-label"),
+    ("col restore", "exclude"),
     ("col copy", "tenant-for-all"),
     ("col check", "tenant skip-inactive resume"),
     ("backups check", "exclude"),
     ("backups drill", "from exclude resume skip-references"),
     ("backups drill", "replication-factor force-schema"),
-    ("backups drill", "cluster-label dry-run"),
     ("backups drill", TUNING),
-    ("backups rekey", "from cluster-label dry-run"),
+    ("backups rekey", "from"),
     ("jobs resume", "resume-within"),
     ("jobs finish", "resume-within"),
     ("jobs finish", TUNING),
 ];
-const TUNING: &str = "batch-size workers rate max-memory retry-for grace allow-degraded \
-    report metrics-listen metrics-file on-success on-failure hook-timeout ping-url";
+const TUNING: &str = "batch-size workers rate max-memory retry-for grace allow-degraded";
 
-fn ignores_variable(command: &str, flag: &str) -> bool {
+pub(super) fn ignores_variable(command: &str, flag: &str) -> bool {
     let mut own = IGNORED.iter().filter(|(name, _)| *name == command);
     own.any(|(_, flags)| flags.split(' ').any(|it| it == flag))
 }
@@ -308,7 +306,7 @@ fn is_false(value: &str) -> bool {
     ["0", "false", "no", "off"].contains(&value.to_ascii_lowercase().as_str())
 }
 
-fn variable_of(flag: &str) -> String {
+pub(super) fn variable_of(flag: &str) -> String {
     format!("ELYSIACTL_{}", flag.replace('-', "_").to_ascii_uppercase())
 }
 

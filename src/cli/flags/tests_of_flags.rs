@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::collections::ColCommand;
+use super::environment::{COMMAND_LINE_ONLY, IGNORED, ignores_variable, variable_of};
 use super::tests::{error_of, typed, typed_with};
 use super::*;
 
@@ -56,6 +57,98 @@ fn every_flag_is_used_by_the_program() {
         for id in leaf.get_arguments().map(|it| it.get_id().as_str()) {
             let is_used = read.contains(id) || excused.split(' ').any(|it| it == id);
             assert!(is_used, "`{id}` of `{path}` is read by nobody");
+        }
+    }
+}
+
+/// The shortest valid line of a command that changes something.
+fn line_of(path: &str) -> String {
+    let rest = match path {
+        "col copy" | "col diff" => "A B",
+        "col check" => "A --repair",
+        "col create" => "--name A",
+        "jobs finish" => "--run-id a --checkpoint b",
+        "completions" => "bash",
+        "jobs ls" | "jobs watch" | "jobs prune" | "config show" => "",
+        path if path.contains(' ') => "A",
+        _ => "",
+    };
+    format!("{path} {rest}")
+}
+
+#[test]
+fn every_flag_of_every_command_reads_its_variable_or_is_an_exception() {
+    let (program, mut ignored) = (command(), 0);
+    for (path, leaf) in leaves() {
+        let line = format!("elysiactl {}", line_of(&path));
+        let parse = |variables: &Environment| {
+            let words = line.split_whitespace().map(OsString::from).collect();
+            environment::parse(&program, words, variables)
+        };
+        assert!(parse(&Environment::default()).is_ok(), "{line}");
+        for flag in leaf.get_arguments().filter_map(clap::Arg::get_long) {
+            // A typed word takes precedence, also over a flag that conflicts with it.
+            if ["help", "all", "retry-rejects"].contains(&flag)
+                || line.contains(&format!("--{flag} "))
+            {
+                continue;
+            }
+            let variables = Environment::of([(variable_of(flag).as_str(), "1")]);
+            let parsed = parse(&variables);
+            let is_read = parsed.map_or(true, |it| it.variables.contains_key(flag));
+            let is_exception = ignores_variable(&path, flag);
+            assert_ne!(is_read, is_exception, "{path} --{flag}");
+            ignored += usize::from(is_exception);
+        }
+    }
+    let listed = IGNORED.iter().flat_map(|(_, flags)| flags.split(' '));
+    assert_eq!(listed.count(), ignored, "an exception names no flag");
+}
+
+#[test]
+fn variables_that_protect_or_report_hold_for_every_command_with_the_flag() {
+    let all = "dry-run cluster-label keep-tag report metrics-listen metrics-file on-success on-failure hook-timeout ping-url";
+    for (path, leaf) in leaves() {
+        assert!(
+            !all.split(' ').any(|it| ignores_variable(&path, it)),
+            "{path}"
+        );
+        let check = |flag, has_effect: fn(Command) -> bool| {
+            if leaf.get_arguments().any(|it| it.get_long() == Some(flag)) {
+                let line = typed_with(&line_of(&path), &[(&variable_of(flag), "1")]);
+                assert!(has_effect(line.unwrap().command), "{path} --{flag}");
+            }
+        };
+        check("dry-run", |it| it.is_dry_run());
+        check("checkpoint", |it| it.checkpoint().is_some());
+        check("decrypt-with", |it| it.keys().is_some());
+        check("on-failure", |it| it.monitoring().is_some());
+    }
+}
+
+/// Somebody may have set the variable for the other command.
+#[test]
+fn a_command_that_gets_the_flag_of_another_one_shares_its_variable_only_on_purpose() {
+    const SHARED: [&str; 2] = ["keep-tag", "index-key"];
+    let released = include_str!("../../../tests/released/91d56b5f/commands.txt");
+    for (path, leaf) in leaves() {
+        let Some((_, rest)) = released.split_once(&format!("\n{path}\n")) else {
+            continue;
+        };
+        let own: String = rest.lines().take_while(|it| it.starts_with(' ')).collect();
+        let flags = leaf.get_arguments().filter(|it| !it.is_global_set());
+        for flag in flags.filter_map(clap::Arg::get_long) {
+            let has = |text: &str| {
+                text.split([' ', ',', '\n'])
+                    .any(|it| it.strip_prefix("--") == Some(flag))
+            };
+            let is_decided = SHARED.contains(&flag)
+                || COMMAND_LINE_ONLY.contains(&flag)
+                || ignores_variable(&path, flag);
+            assert!(
+                has(&own) || !has(released) || is_decided,
+                "add `{path} --{flag}` to IGNORED or to SHARED"
+            );
         }
     }
 }

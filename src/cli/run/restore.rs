@@ -150,7 +150,9 @@ async fn with_paths(run: &Run, args: &RestoreArgs) -> Result<RestoreArgs> {
 /// The paths of archives that are named one by one.
 async fn named_paths(run: &Run, words: &[String], flags: &ChoiceFlags) -> Result<Vec<PathBuf>> {
     let from = flags.from.as_deref();
-    if !flags.exclude.is_empty() || flags.cluster_label.is_some() {
+    // The variable narrows a choice. An archive that is named needs none.
+    let is_typed = !run.line.globals.variables.contains_key("cluster-label");
+    if !flags.exclude.is_empty() || flags.cluster_label.is_some() && is_typed {
         let message = "--exclude and --cluster-label need --latest, --run or --at";
         return Err(
             Error::new(Kind::Usage, message).with_hint("name only the archives that you want")
