@@ -23,6 +23,7 @@ mod group_copies;
 mod groups;
 mod half_filled;
 mod library;
+mod library_ids;
 mod migrations;
 mod mistakes;
 mod monitoring;

@@ -41,7 +41,6 @@ pub use restore::{RestoreOptions, Retry};
 const VERSION: u32 = 1;
 /// The name of the file in the folder of a job or a run.
 pub(super) const FILE: &str = "request.json";
-const IDS: &str = "ids";
 
 /// The verb, with the options for each of its collections.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -81,6 +80,9 @@ pub struct Request {
     /// What the calling program needs for a resume, such as its hooks.
     pub(crate) caller: Value,
     has_ids: bool,
+    /// If the collections differ in their ids: the places of those that have some, each in a file of its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    own_ids: Vec<usize>,
 }
 
 /// A part of a request that failed before the job started.
@@ -213,7 +215,10 @@ impl Work {
     pub fn hash_of_options(&self) -> Result<String> {
         let (mut work, mut hasher) = (self.clone(), blake3::Hasher::new());
         work.make_paths_absolute()?;
-        if let Some(ids) = work.subsets().iter().find_map(|it| it.ids.as_ref()) {
+        for (place, ids) in work.ids() {
+            if let Some(name) = place.and_then(|at| self.members().get(at).copied()) {
+                hasher.update(name.as_str().as_bytes());
+            }
             hasher.update(&ids.to_bytes());
         }
         let mut by_verb = serde_json::to_value(&work).map_err(unrecorded)?;
@@ -236,6 +241,18 @@ impl Work {
             *path = lookup::absolute(path)?.into();
         }
         Ok(())
+    }
+
+    /// The selected ids with the place of their collection, or without a place if all collections have the same.
+    fn ids(&mut self) -> Vec<(Option<usize>, IdSet)> {
+        let mut subsets = self.subsets();
+        let differ = subsets.windows(2).any(|pair| pair[0].ids != pair[1].ids);
+        if !differ {
+            subsets.truncate(1);
+        }
+        let all = subsets.iter().enumerate();
+        all.filter_map(|(at, it)| Some((differ.then_some(at), it.ids.clone()?)))
+            .collect()
     }
 
     fn subsets(&mut self) -> Vec<&mut Subset> {
@@ -275,6 +292,7 @@ impl Request {
             left_out: Vec::new(),
             caller: Value::Null,
             has_ids: false,
+            own_ids: Vec::new(),
         }
     }
 
@@ -293,9 +311,9 @@ impl Request {
         save: impl Fn(&str, &[u8]) -> Result<()>,
     ) -> Result<()> {
         work.make_paths_absolute()?;
-        let ids = work.subsets().iter().find_map(|subset| subset.ids.clone());
-        if let Some(ids) = &ids {
-            save(IDS, &ids.to_bytes())?;
+        let ids = work.ids();
+        for (place, ids) in &ids {
+            save(&file_of_ids(*place), &ids.to_bytes())?;
         }
         let request = Request {
             selector: self.selector.clone(),
@@ -304,7 +322,8 @@ impl Request {
             is_forced: self.is_forced,
             left_out: self.left_out.clone(),
             caller: self.caller.clone(),
-            has_ids: ids.is_some(),
+            has_ids: !ids.is_empty(),
+            own_ids: ids.iter().filter_map(|(place, _)| *place).collect(),
             ..Request::new(work, self.limits.clone())
         };
         let text = serde_json::to_vec_pretty(&request).map_err(unrecorded)?;
@@ -337,15 +356,25 @@ impl Request {
                 .with_hint("use the release of elysiactl that ran the job last"));
         }
         let mut request: Request = serde_json::from_slice(&text).map_err(unreadable)?;
-        if request.has_ids {
-            let ids = read(IDS)?.as_deref().and_then(IdSet::from_bytes);
-            let ids = ids.ok_or_else(|| damaged(IDS))?;
-            for subset in request.work.subsets() {
-                subset.ids = Some(ids.clone());
-            }
+        let read_ids = |place| {
+            let name = file_of_ids(place);
+            let ids = read(&name)?.as_deref().and_then(IdSet::from_bytes);
+            ids.ok_or_else(|| damaged(&name))
+        };
+        let mut subsets = request.work.subsets();
+        if request.has_ids && request.own_ids.is_empty() {
+            let ids = read_ids(None)?;
+            subsets.iter_mut().for_each(|it| it.ids = Some(ids.clone()));
+        }
+        for &at in &request.own_ids {
+            subsets.get_mut(at).ok_or_else(|| damaged(FILE))?.ids = Some(read_ids(Some(at))?);
         }
         Ok(Some(request))
     }
+}
+
+fn file_of_ids(place: Option<usize>) -> String {
+    place.map_or("ids".to_owned(), |at| format!("ids-{at}"))
 }
 
 fn unrecorded(cause: serde_json::Error) -> Error {
