@@ -46,7 +46,7 @@ const NOT_RESUMED: &[(&str, &str)] = &[
     ),
     ("retry-rejects", "needs an earlier job; see `rejects`"),
     (
-        "checkpoint partition run-id",
+        "checkpoint index-key partition run-id",
         "they say where the job is; see tests/faults/machines",
     ),
 ];
@@ -107,6 +107,7 @@ const BACKUP: &[Case] = &[
             "--cluster-label c",
             "--verify",
             "--keep-last 1",
+            "--keep-tag d",
         ],
     ),
     (

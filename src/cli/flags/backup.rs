@@ -86,9 +86,6 @@ pub(crate) struct BackupArgs {
     pub differential: DifferentialFlags,
     #[command(flatten)]
     pub keys: EncryptFlags,
-    /// File with a second private key that opens the index of a base and no object; for a writer without a lasting disk
-    #[arg(long, value_name = "FILE")]
-    pub index_key: Option<PathBuf>,
     /// Activate inactive tenants, eight at a time, and deactivate them afterwards
     #[arg(
         long,
@@ -144,6 +141,9 @@ pub(crate) struct ArchiveFlags {
     /// After a successful --verify keep the last N complete archives of the collection and delete older ones
     #[arg(long, value_name = "N", value_parser = values::at_least_one, requires = "verify")]
     pub keep_last: Option<NonZeroU32>,
+    /// With --keep-last, also keep all archives with one of these tags
+    #[arg(long = "keep-tag", value_name = "TAG")]
+    pub keep_tags: Vec<String>,
     /// Tag the archives, to select them with `backups ls` and `backups prune`: a comma list, repeatable
     #[arg(long = "tag", value_name = "TAG")]
     pub tags: Vec<String>,
@@ -244,6 +244,7 @@ impl BackupArgs {
         for list in [&mut self.names, &mut self.exclude, &mut self.archive.tags] {
             *list = values::expand_list(list)?;
         }
+        self.archive.keep_tags = values::expand_some(&self.archive.keep_tags, "tags")?;
         self.selection.expand(Some(self.names.len()))?;
         if self.archive.part_size > LARGEST_PART {
             let message = "--part-size is at most 256MB, because each file is held in memory";

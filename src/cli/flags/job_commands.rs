@@ -1,6 +1,5 @@
 //! `jobs`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -133,9 +132,6 @@ pub(crate) struct LaterRunFlags {
     pub resume_within: Option<Duration>,
     #[command(flatten)]
     pub keys: DecryptFlags,
-    /// File with a second private key that opens the index of a base and no object; for a writer without a lasting disk
-    #[arg(long, value_name = "FILE")]
-    pub index_key: Option<PathBuf>,
     #[command(flatten)]
     pub job: JobFlags,
 }

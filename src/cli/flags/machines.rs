@@ -1,5 +1,7 @@
 //! Flags for jobs that lose their machine or run on many.
 
+use std::path::PathBuf;
+
 use clap::Args;
 
 use crate::commands::request::{Partition, Task};
@@ -15,6 +17,9 @@ pub(crate) struct CheckpointFlags {
     /// Keep the job at this folder or bucket, so that it continues on any machine
     #[arg(long, value_name = "DEST")]
     pub checkpoint: Option<String>,
+    /// File with a second private key that encrypts checkpoints and opens the index of a base, but no object
+    #[arg(long, value_name = "FILE", help_heading = "Encryption")]
+    pub index_key: Option<PathBuf>,
 }
 
 /// The share of one task.

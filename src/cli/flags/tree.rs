@@ -8,6 +8,7 @@ use super::globals::{ConnectionArgs, OutputArgs};
 use super::job::{JobFlags, MonitoringArgs};
 use super::job_commands::{JobsCommand, LaterRunFlags};
 use super::keys::{KeyCommand, KeySettings};
+use super::machines::CheckpointFlags;
 use super::tools::{CompletionsArgs, ConfigCommand, DemoArgs, ManArgs, SandboxArgs};
 use crate::commands::request::Partition;
 
@@ -139,16 +140,20 @@ impl Command {
         }
     }
 
-    pub fn checkpoint(&self) -> Option<&str> {
-        let place = match self {
+    /// Where the jobs of the command are kept.
+    pub fn place(&self) -> Option<&CheckpointFlags> {
+        Some(match self {
             Self::Jobs(JobsCommand::Ls(args)) => &args.place,
             Self::Jobs(JobsCommand::Show(args)) => &args.place,
             Self::Jobs(JobsCommand::Watch(args)) => &args.place,
             Self::Jobs(JobsCommand::Cancel(args)) => &args.place,
             Self::Jobs(JobsCommand::Prune(args)) => &args.place,
             _ => &self.job()?.place,
-        };
-        place.checkpoint.as_deref()
+        })
+    }
+
+    pub fn checkpoint(&self) -> Option<&str> {
+        self.place()?.checkpoint.as_deref()
     }
 
     pub fn partition(&self) -> Option<Partition> {
@@ -162,7 +167,9 @@ impl Command {
     /// The keys that the flags name; `None` if the command opens no archive.
     pub fn keys(&self) -> Option<KeySettings> {
         Some(match self {
-            Self::Col(ColCommand::Backup(args)) => args.keys.settings(args.index_key.as_ref()),
+            Self::Col(ColCommand::Backup(args)) => {
+                args.keys.settings(args.job.place.index_key.as_ref())
+            }
             Self::Col(ColCommand::Create(args)) => args.keys.settings(None),
             Self::Col(ColCommand::Restore(args)) => args.keys.settings(None),
             Self::Col(ColCommand::Clear(args)) => args.keys.settings(None),
@@ -172,7 +179,7 @@ impl Command {
             Self::Backups(BackupsCommand::Rekey(args)) => args.keys.settings(None),
             _ => {
                 let later = self.later_run()?;
-                later.keys.settings(later.index_key.as_ref())
+                later.keys.settings(later.job.place.index_key.as_ref())
             }
         })
     }

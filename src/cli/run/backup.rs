@@ -74,6 +74,9 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
             .then_some(BlockedUntil::Read(args.block_writes_at_most)),
         delivery: archive.is_piped().then(pipes::to_output),
         keep_last: archive.keep_last,
+        keep_tags: archive
+            .keep_last
+            .map_or(Vec::new(), |_| archive.keep_tags.clone()),
         differential,
         encrypt_to: encrypt_to.clone(),
         ..BackupOptions::new(name, &destination)
