@@ -22,12 +22,12 @@ fn list(name: &str) -> Vec<String> {
 }
 
 /// A line of a list and the indented lines below it.
-struct Section {
-    head: String,
-    items: Vec<String>,
+pub struct Section {
+    pub head: String,
+    pub items: Vec<String>,
 }
 
-fn sections(name: &str) -> Vec<Section> {
+pub fn sections(name: &str) -> Vec<Section> {
     let mut sections: Vec<Section> = Vec::new();
     for line in list(name) {
         match line.strip_prefix("  ") {
@@ -56,7 +56,7 @@ fn assert_none_is_missing(released: &[String], today: &BTreeSet<String>) {
 }
 
 /// Each way to type a flag of `commands.txt`, such as `--format,-f json jsonl`.
-fn spellings(line: &str) -> Vec<String> {
+pub fn spellings(line: &str) -> Vec<String> {
     let mut words = line.split(' ');
     let names = words.next().unwrap();
     let values: Vec<&str> = words.collect();

@@ -5,7 +5,11 @@ mod jobs;
 #[path = "../../released/74c35ea/library.rs"]
 mod library;
 mod lists;
+mod parsers;
 mod states;
+#[rustfmt::skip]
+#[path = "../../released/91d56b5f/library.rs"]
+mod whole_library;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
