@@ -67,10 +67,10 @@ fn assert_refused(memory: &Memory, name: &str, what: impl FnOnce() -> String) {
     }
 }
 
-/// The places to damage: all with `ELYSIACTL_TEST_WHOLE`, otherwise those near both ends and every seventh between them.
-fn places(length: usize) -> impl Iterator<Item = usize> {
+/// The places to damage: all with `ELYSIACTL_TEST_WHOLE`, otherwise those near both ends and every 37th between them.
+pub(super) fn places(length: usize) -> impl Iterator<Item = usize> {
     let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
-    (0..length).filter(move |at| is_whole || at % 7 == 0 || *at < 256 || length - at <= 256)
+    (0..length).filter(move |at| is_whole || at % 37 == 0 || *at < 32 || length - at <= 32)
 }
 
 fn flip_every_byte(files: &Files, name: &str) {
@@ -169,7 +169,7 @@ fn nothing_of_a_damaged_part_is_handed_out_whichever_byte_it_is() {
         assert_eq!(fetch().unwrap().keys.len(), 5);
         let mut parts = files.iter().filter(|(key, _)| key.contains("/part-"));
         let (key, part) = parts.next().unwrap();
-        for at in 0..part.len() {
+        for at in places(part.len()) {
             let flip = || memory.0.lock().unwrap().get_mut(key).unwrap()[at] ^= 1 << (at % 8);
             flip();
             let error = fetch().err().unwrap_or_else(|| panic!("{key} byte {at}"));

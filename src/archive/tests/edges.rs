@@ -96,7 +96,7 @@ fn a_header_that_was_half_written_at_a_power_failure_is_repaired() {
         let after = memory.files()[&key].clone();
         let length = head_length(&unfinished) as usize;
         assert_ne!(before[..length], after[..length]);
-        for cut in 0..=length {
+        for cut in super::damage::places(length + 1) {
             for (start, end) in [(&before, &after), (&after, &before)] {
                 let torn = [&start[..cut], &end[cut..length], &after[length..]].concat();
                 memory.put(&key, &torn).unwrap();

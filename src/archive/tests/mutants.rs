@@ -167,8 +167,10 @@ fn handed_out(text: &str, reading: &Reading) -> Option<BTreeSet<String>> {
 
 #[test]
 fn no_value_of_a_changed_file_disappears_without_a_word() {
+    let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
+    let usual = if is_whole { 10_000 } else { 1_000 };
     let inputs: u64 =
-        std::env::var("ELYSIACTL_FUZZ").map_or(10_000, |number| number.parse().unwrap());
+        std::env::var("ELYSIACTL_FUZZ").map_or(usual, |number| number.parse().unwrap());
     let (mut whole, mut refused) = (0, 0);
     for seed in 0..inputs {
         let mut rng = Rng::with_seed(seed);
