@@ -8,10 +8,12 @@ use serde_json::{Value, json};
 use support::program::World;
 use uuid::Uuid;
 
-use crate::model::{self, ANCHOR, Collection, Entry, Key, Ledger, Tenants};
+use crate::model::{self, ADDED, ADDED_SINCE, ANCHOR, Collection, Entry, Key, Ledger, Tenants};
 use crate::plan::Setup;
 
 const NAMES: [&str; 2] = ["Article", "Book"];
+/// A collection that is deleted during a backup. Its name is between the others.
+pub const SHORT_LIVED: &str = "Basket";
 const TENANTS: [&str; 4] = ["amber", "blue", "coral", "dune"];
 const SLOW_MILLIS: i64 = 600_000;
 
@@ -101,8 +103,7 @@ impl Application {
     /// Deletes a collection, and creates one with other objects under its name. Some have the old ids.
     pub fn recreate(&mut self, subject: usize) {
         let old = self.collections[subject].ledger.now.clone();
-        let path = format!("/v1/schema/{}", self.collections[subject].name);
-        assert!(self.send("DELETE", &path, &Value::Null));
+        self.delete_collection(&self.collections[subject].name);
         self.collections[subject].ledger.record(Entry::Recreation);
         self.repair(subject);
         let mut keys: Vec<Key> = old.into_keys().step_by(2).collect();
@@ -186,6 +187,104 @@ impl Application {
         };
         collection.tenants.insert(tenant.to_owned(), activity);
         self.repair(subject);
+    }
+
+    pub fn add_a_tenant(&mut self, subject: usize) {
+        let (collection, tenant) = (&mut self.collections[subject], format!("c{}", self.version));
+        if collection.tenants.is_empty() {
+            return;
+        }
+        self.server
+            .store()
+            .add_tenant(&collection.name, &tenant, Activity::Hot);
+        collection.tenants.insert(tenant.clone(), Activity::Hot);
+        collection.ledger.changed_tenants.insert(tenant.clone());
+        self.put(subject, vec![(tenant, ANCHOR)]);
+    }
+
+    pub fn delete_a_tenant(&mut self, subject: usize) {
+        let Some(tenant) = self.tenant_to_change(subject, None) else {
+            return;
+        };
+        let collection = &mut self.collections[subject];
+        self.server.store().remove_tenant(&collection.name, &tenant);
+        collection.tenants.remove(&tenant);
+        for key in collection
+            .ledger
+            .now
+            .clone()
+            .into_keys()
+            .filter(|it| it.0 == tenant)
+        {
+            collection.ledger.record(Entry::Write(key, None));
+        }
+    }
+
+    pub fn deactivate_a_tenant(&mut self, subject: usize) {
+        if let Some(tenant) = self.tenant_to_change(subject, Some(Activity::Hot)) {
+            self.set_activity(subject, &tenant, Activity::Cold);
+        }
+    }
+
+    pub fn activate_a_tenant(&mut self, subject: usize) {
+        let Some(tenant) = self.tenant_to_change(subject, Some(Activity::Cold)) else {
+            return;
+        };
+        let collection = &mut self.collections[subject];
+        if self.server.store().tenants(&collection.name)[&tenant] == Activity::Hot {
+            collection.ledger.contested_tenants.insert(tenant.clone());
+        }
+        self.set_activity(subject, &tenant, Activity::Hot);
+        self.put(subject, vec![(tenant, ANCHOR)]);
+    }
+
+    fn set_activity(&mut self, subject: usize, tenant: &str, activity: Activity) {
+        let collection = &mut self.collections[subject];
+        self.server
+            .store()
+            .set_activity(&collection.name, tenant, activity);
+        collection.tenants.insert(tenant.to_owned(), activity);
+    }
+
+    /// Takes a tenant in this state. None changes twice in a step, and the first one never.
+    fn tenant_to_change(&mut self, subject: usize, state: Option<Activity>) -> Option<String> {
+        let collection = &mut self.collections[subject];
+        let mut tenants = model::without(&collection.tenants, &collection.ledger.changed_tenants);
+        tenants.retain(|name, it| name != TENANTS[0] && state.is_none_or(|state| state == *it));
+        let tenant = self.random.choice(tenants.into_keys())?;
+        collection.ledger.changed_tenants.insert(tenant.clone());
+        Some(tenant)
+    }
+
+    /// Adds it to all collections, once.
+    pub fn add_the_property(&mut self) {
+        if self.version >= ADDED_SINCE {
+            return;
+        }
+        for collection in &self.collections {
+            let path = format!("/v1/schema/{}/properties", collection.name);
+            assert!(self.send("POST", &path, &json!({"name": ADDED, "dataType": ["int"]})));
+        }
+        self.version = ADDED_SINCE;
+    }
+
+    pub fn add_an_alias(&self, subject: usize) {
+        let alias = format!("Alias{}", self.version);
+        self.server
+            .store()
+            .add_alias(&alias, &self.collections[subject].name);
+    }
+
+    pub fn delete_collection(&self, name: &str) {
+        assert!(self.send("DELETE", &format!("/v1/schema/{name}"), &Value::Null));
+    }
+
+    /// Writes every object of the first tenant again.
+    pub fn import(&mut self, subject: usize) {
+        let first = self.active_tenants(subject).remove(0);
+        let keys = self.collections[subject].ledger.now.keys();
+        let keys = keys.filter(|it| it.0 == first).cloned().collect();
+        self.put(subject, keys);
     }
 
     pub fn activate_all_tenants(&mut self) {

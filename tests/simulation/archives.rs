@@ -4,6 +4,7 @@ use elysiactl::sandbox::Activity;
 use serde_json::Value;
 use support::program::{is_lasting, start};
 
+use crate::application::SHORT_LIVED;
 use crate::judge::{Finding, Verdict, held};
 use crate::model::{Contents, Tenants};
 use crate::plan::Place;
@@ -88,7 +89,9 @@ pub fn list(sites: &Sites, day: usize) -> Verdict<Vec<Archive>> {
         ..Archive::default()
     };
     let lines = ended.json();
-    let lines = lines.iter().filter(|it| it["type"] == "backup");
+    let lines = lines
+        .iter()
+        .filter(|it| it["type"] == "backup" && it["collection"] != SHORT_LIVED);
     Ok(lines.map(archive).collect())
 }
 

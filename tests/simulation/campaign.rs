@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
+use crate::application::SHORT_LIVED;
 use crate::archives::Archive;
 use crate::commands::Task;
 use crate::faults::Fault;
@@ -146,6 +147,9 @@ impl History {
         if step.command.needs_active_tenants() {
             application.activate_all_tenants();
         }
+        if step.faults().any(|it| it == Fault::DeletedCollection) {
+            self.sites.store(Site::Main).fill(SHORT_LIVED, 12, 3, 1);
+        }
         application.fill(step.subject);
         (0..step.writes_before).for_each(|_| application.write(step.subject));
         self.sites.store(Site::Main).repair_replicas();
@@ -163,6 +167,7 @@ impl History {
             shares_done: 0,
         };
         let outcome = operator.work()?;
+        self.sites.application().delete_collection(SHORT_LIVED);
         let ending = if outcome.is_success { "0" } else { "not 0" };
         self.figures
             .add(format!("{}: exit code {ending}", self.verb), 1);

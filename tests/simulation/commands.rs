@@ -250,7 +250,10 @@ impl<'a> Task<'a> {
         if matches!(command, Command::Prune { .. }) {
             return line.0;
         }
-        line.add(true, "--retry-for 600ms");
+        line.add(
+            !self.step.faults().all(|it| it.is_ordinary()),
+            "--retry-for 600ms",
+        );
         let activates =
             command.reads_server() && command.is_job() && !command.needs_active_tenants();
         line.add(setup.has_tenants && activates, "--activate-tenants");

@@ -8,6 +8,22 @@ use crate::sites::Request;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
+    // What applications normally do. It strikes like a fault, and excuses nothing.
+    NewTenant,
+    DeletedTenant,
+    DeactivatedTenant,
+    /// It is also written to.
+    ActivatedTenant,
+    /// All later writes have a value for it.
+    NewProperty,
+    NewAlias,
+    /// One that only `--all` has matched.
+    DeletedCollection,
+    /// Every object of the first tenant is written again.
+    Import,
+    /// Updates land minutes after their update times, as behind a slow vectorizer.
+    SlowWrites,
+
     // The process.
     /// SIGKILL; the request takes no effect.
     KillBefore,
@@ -42,8 +58,6 @@ pub enum Fault {
     /// Connections are cut, and blocks are lifted.
     Restart,
     ClockJump,
-    /// Updates land minutes after their update times, as behind a slow vectorizer.
-    SlowWrites,
     /// The source is deleted and created again.
     RecreationDuringRun,
 
@@ -76,6 +90,18 @@ pub enum Fault {
     /// For one run, the profile allows only reads.
     ReadOnlyProfile,
 }
+
+pub const ORDINARY: [Fault; 9] = [
+    Fault::NewTenant,
+    Fault::DeletedTenant,
+    Fault::DeactivatedTenant,
+    Fault::ActivatedTenant,
+    Fault::NewProperty,
+    Fault::NewAlias,
+    Fault::DeletedCollection,
+    Fault::Import,
+    Fault::SlowWrites,
+];
 
 /// The faults that end a run at once, with their weights.
 const CRASHES: [(Fault, u32); 5] = [
@@ -131,6 +157,10 @@ pub fn all() -> impl Iterator<Item = Fault> {
 }
 
 impl Fault {
+    pub fn is_ordinary(self) -> bool {
+        ORDINARY.contains(&self)
+    }
+
     pub fn is_crash(self) -> bool {
         CRASHES.iter().any(|(fault, _)| *fault == self)
     }

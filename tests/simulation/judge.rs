@@ -1,4 +1,5 @@
 //! The promises, checked after each step: exit code 0 means exact, nothing acknowledged is lost, and nothing is left.
+//! The opposite holds too: without a fault, a backup exits with 0.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use serde_json::Value;
 use crate::archives::{self, Archive};
 use crate::commands::{Clear, Command, SUCCESS_MARK, Task, standby};
 use crate::faults::Fault;
-use crate::model::{self, Collection, Contents, Ledger, Promise, Tenants};
+use crate::model::{self, ADDED, Collection, Contents, Ledger, Promise, Tenants};
 use crate::plan::Setup;
 use crate::sites::{Site, Sites};
 
@@ -109,6 +110,27 @@ pub fn held(store: &Store, name: &str) -> Verdict<Contents> {
     contents.map_err(|object| Finding::new("an object was never written like this", object))
 }
 
+/// Without a fault, the commands that run unattended exit with 0, whatever the applications do.
+pub fn no_false_alarm(task: &Task<'_>, outcome: &Outcome, code: Option<i32>) -> Verdict {
+    let is_excused = match (code, task.step.command) {
+        (Some(0), _) => true,
+        _ if !outcome.struck.iter().all(|it| it.is_ordinary()) => true,
+        // A step with planned faults has a `--retry-for` that a busy machine can use up.
+        (Some(5), _) => !task.step.faults().all(Fault::is_ordinary),
+        // `exit_code` judges what a copy says about writes to its source.
+        (Some(3 | 13), Command::Copy { .. }) => true,
+        (_, Command::Backup(_) | Command::Copy { .. } | Command::Sync | Command::Drill) => {
+            outcome.runs > 1 + u64::from(task.step.shares)
+        }
+        _ => true,
+    };
+    require(
+        is_excused,
+        "a failure without a fault",
+        (code, &outcome.struck),
+    )
+}
+
 /// A job that finishes with another exit code than 0 needs a reason. Crashes and lost replies are none.
 pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -> Verdict {
     let command = task.step.command;
@@ -119,28 +141,24 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         Fault::RecreationDuringRun,
         Fault::ForeignTarget,
     ]);
-    let is_compared = match command {
-        // A slow write after the block looks like an older one that the backup has missed.
-        Command::Backup(backup) => {
-            backup.verifies && (!backup.blocks_writes || outcome.has(Fault::SlowWrites))
-        }
-        _ => matches!(command, Command::Copy { .. } | Command::Clear(_)),
-    };
     let may_be_done = outcome.has_repeated || outcome.has(Fault::SecondRun);
     let has_reason = match (code, command) {
         (2, _) => false,
+        // A job never continues with another collection.
         _ if is_replaced => true,
         // A comparison does not wait for a node.
         (3 | 13, _) if outcome.printed.contains("not compared: every replica") => outcome
             .struck
             .iter()
             .any(|it| !it.is_crash() && !it.is_between_runs()),
+        // The collection differs from the archive, or has tenants that cannot be read.
         (3 | 13, Command::Compare) => {
             let archive = task.archive.as_ref().unwrap();
             archive.contents != collection.ledger.now
                 || archive.tenants != collection.tenants
                 || collection.tenants.values().any(|it| *it != Activity::Hot)
         }
+        // The second process has changed the collection since the first one made its plan.
         (13, Command::Clear(_)) if outcome.has(Fault::SecondRun) => true,
         // The plan was made while the collection was half re-created.
         (13, Command::Clear(_))
@@ -186,9 +204,12 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         {
             true
         }
+        // The target lacks that object.
         (3 | 13, _) if outcome.has(Fault::RefusedObject) => true,
+        // Writes may have passed while the block was lifted.
         (3 | 13, _) if command.blocks_writes() && outcome.has_lost_a_block() => true,
-        (3 | 13, _) => has_writes && is_compared,
+        // A copy says that its source has changed, and a clear that it has kept newer objects.
+        (3 | 13, _) => has_writes && matches!(command, Command::Copy { .. } | Command::Clear(_)),
         // Only objects identify a collection with tenants, and applications may have rewritten all that the job remembers.
         (8, _)
             if has_writes
@@ -213,9 +234,11 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         }
         // The target exists, and applications have written since.
         (8, Command::Copy { .. } | Command::Move) if has_writes && may_be_done => true,
+        // A sync does not overwrite a collection that is no standby.
         (7 | 8, _) if outcome.has_spoiled_standby(task) => true,
-        // A target is not deleted once it is in use, or while nothing identifies it.
+        // A restart does not delete a target that may be in use.
         (8, Command::Move) if outcome.has_restarted => true,
+        // A restart does not delete a target that nothing identifies.
         (8, Command::Restore { .. } | Command::Copy { .. })
             if outcome.has_restarted && outcome.printed.contains("cannot be identified") =>
         {
@@ -234,6 +257,7 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
                     .is_ok(),
             }
         }
+        // The target of a cancelled job may stay, and a new job does not overwrite it.
         (7 | 8, Command::Restore { .. } | Command::Copy { .. } | Command::Move) => {
             outcome.has_cancelled
         }
@@ -310,6 +334,9 @@ impl Judge<'_> {
         require(aliased.as_ref() == Some(name), "an alias is wrong", aliased)?;
         model::compare(&collection.ledger.now, &held(store, name)?)
             .map_err(|why| Finding::new("acknowledged writes are lost", why))?;
+        for tenant in &collection.ledger.contested_tenants {
+            store.set_activity(name, tenant, Activity::Hot);
+        }
         if self.outcome.has(Fault::RecreationDuringRun) {
             // No job can know which of the two collections its last requests have reached.
             self.sites.application().repair(self.task.step.subject);
@@ -326,7 +353,11 @@ impl Judge<'_> {
         if site == Site::Spare {
             expected["replicationConfig"] = Value::Null;
         }
-        let found = store.definition(name).unwrap_or_default();
+        let mut found = store.definition(name).unwrap_or_default();
+        if let Some(properties) = found["properties"].as_array_mut() {
+            // The objects show whether it is missing.
+            properties.retain(|it| it["name"] != ADDED || it["dataType"][0] != "int");
+        }
         require(includes(&found, &expected), "a definition differs", found)
     }
 
@@ -423,7 +454,11 @@ impl Judge<'_> {
             model::compare(&found, &replica)
                 .map_err(|why| Finding::new("a replica of the target lacks objects", why))?;
         }
-        self.check_shape(site, name, tenants)
+        // A tenant that has changed meanwhile may have either state.
+        let mut expected = store.tenants(name);
+        expected.retain(|tenant, _| ledger.changed_tenants.contains(tenant));
+        expected.extend(model::without(tenants, &ledger.changed_tenants));
+        self.check_shape(site, name, &expected)
     }
 
     /// Whichever collection the alias leads to is the live one from now on.
@@ -529,11 +564,11 @@ impl Judge<'_> {
         let explained = source.ledger.explains(&archive.contents, promise);
         let details = |why| format!("{}: {why}", archive.file);
         explained.map_err(|why| Finding::new("an archive is not exact", details(why)))?;
+        let [found, expected] = [&archive.tenants, &source.tenants]
+            .map(|it| model::without(it, &source.ledger.changed_tenants));
         // A second machine cannot know which tenants the first one has activated.
-        let is_equal = match self.outcome.has(Fault::SecondMachine) {
-            true => archive.tenants.keys().eq(source.tenants.keys()),
-            false => archive.tenants == source.tenants,
-        };
+        let is_equal = found == expected
+            || self.outcome.has(Fault::SecondMachine) && found.keys().eq(expected.keys());
         require(
             is_equal,
             "the tenants of an archive differ",

@@ -15,6 +15,7 @@ mod faults;
 mod findings;
 mod judge;
 mod model;
+mod nights;
 mod operator;
 mod plan;
 mod races;
@@ -24,30 +25,38 @@ mod sites;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use support::sample;
+
 use crate::faults::Fault;
 use crate::plan::Plan;
 
-/// The seeds of an ordinary test run.
-const SEEDS: std::ops::Range<u64> = 0..8;
+#[test]
+fn every_history_keeps_the_promises() {
+    assert_no_finding(Plan::new, sample::size(6, 32));
+}
+
+#[test]
+fn no_night_has_a_false_alarm() {
+    assert_no_finding(nights::plan, sample::size(4, 32));
+}
 
 /// `ELYSIACTL_TEST_SEED` runs that seed alone. `ELYSIACTL_TEST_DURATION` runs one seed after the other for so long.
 /// `ELYSIACTL_TEST_COMMAND` leaves out the steps with other commands.
-#[test]
-fn every_history_keeps_the_promises() {
+fn assert_no_finding(plan_of: fn(u64) -> Plan, usual_seeds: u64) {
     let variable = |name| std::env::var(name).ok();
     let seed: Option<u64> = variable("ELYSIACTL_TEST_SEED").map(|it| it.parse().unwrap());
     let duration = variable("ELYSIACTL_TEST_DURATION");
     let end = duration.map(|it| Instant::now() + humantime::parse_duration(&it).unwrap());
     let seeds = match (seed, end) {
-        (None, None) => SEEDS,
+        (None, None) => 0..usual_seeds,
         (Some(seed), None) => seed..seed + 1,
         (seed, Some(_)) => seed.unwrap_or(0)..u64::MAX,
     };
     let seeds = seeds.take_while(|_| end.is_none_or(|end| Instant::now() < end));
     let verb = variable("ELYSIACTL_TEST_COMMAND");
     let plan = |seed| match &verb {
-        Some(verb) => Plan::new(seed).only(verb),
-        None => Plan::new(seed),
+        Some(verb) => plan_of(seed).only(verb),
+        None => plan_of(seed),
     };
     let mut figures = campaign::run(seeds.map(plan));
     println!("{figures}");

@@ -17,9 +17,16 @@ pub type Tenants = BTreeMap<String, Activity>;
 /// The id of the object that others in its tenant refer to. Applications never delete it.
 pub const ANCHOR: Uuid = Uuid::from_u128(0x8000_0000_0000_4000_8000_0000_0000_0000);
 
+/// The property that applications add, and the first version that has a value for it.
+pub const ADDED: &str = "added";
+pub const ADDED_SINCE: u64 = 1_000_000;
+
 /// `linked` is the name of the collection, if it has references to itself.
 pub fn properties(id: Uuid, version: u64, linked: Option<&str>) -> Value {
     let mut properties = json!({"title": format!("Größe \"{version}\""), "views": version});
+    if version >= ADDED_SINCE {
+        properties[ADDED] = version.into();
+    }
     if let Some(name) = linked.filter(|_| id != ANCHOR && version.is_multiple_of(3)) {
         properties["parent"] = json!([{"beacon": format!("weaviate://localhost/{name}/{ANCHOR}")}]);
     }
@@ -74,6 +81,10 @@ pub struct Ledger {
     pub start: Contents,
     pub entries: Vec<Entry>,
     pub now: Contents,
+    /// The tenants that were created, deleted, activated or deactivated.
+    pub changed_tenants: BTreeSet<String>,
+    /// Those that an application has activated after the program. The program cannot see a write after its last look.
+    pub contested_tenants: BTreeSet<String>,
 }
 
 /// What a read promises.
@@ -91,8 +102,8 @@ impl Ledger {
     pub fn starting_with(contents: Contents) -> Self {
         Ledger {
             start: contents.clone(),
-            entries: Vec::new(),
             now: contents,
+            ..Ledger::default()
         }
     }
 
@@ -157,6 +168,13 @@ impl Ledger {
         }
         possible.contains(left)
     }
+}
+
+/// The tenants that have none of these names.
+pub fn without(tenants: &Tenants, names: &BTreeSet<String>) -> Tenants {
+    let mut others = tenants.clone();
+    others.retain(|name, _| !names.contains(name));
+    others
 }
 
 /// Requires equal contents.

@@ -79,6 +79,7 @@ impl Operator<'_> {
                 last = None;
                 continue;
             }
+            judge::no_false_alarm(self.task, &self.outcome, ended.code)?;
             match ended.code {
                 Some(0) if line.starts_with("jobs cancel") => return Ok(true),
                 Some(0) => {

@@ -121,7 +121,7 @@ impl Plan {
 }
 
 impl Setup {
-    fn random(random: &mut Rng) -> Self {
+    pub fn random(random: &mut Rng) -> Self {
         let version = weighted(random, &[(NEW, 4), (OLD, 1)]);
         // Through one address, an old server proves nothing, and a missed deletion that is never repaired spoils the counts.
         let names_nodes = version == OLD || random.bool();
@@ -225,6 +225,13 @@ fn command(random: &mut Rng, setup: &Setup) -> Command {
 }
 
 impl Step {
+    pub fn faults(&self) -> impl Iterator<Item = Fault> {
+        self.attempts
+            .iter()
+            .flat_map(|it| &it.strikes)
+            .map(|it| it.fault)
+    }
+
     /// True if it has `--rate`. Only a few have, because they take longer.
     pub fn has_rate(&self) -> bool {
         matches!(self.command, Command::Restore { .. }) && self.shares == 0 && self.workers == 1

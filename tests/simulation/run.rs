@@ -12,6 +12,7 @@ use support::object_store::StoreFault;
 use support::program::{Ended, start};
 use support::status;
 
+use crate::application::SHORT_LIVED;
 use crate::faults::{Counted, Fault, Strike};
 use crate::sites::{Request, Site, Sites};
 
@@ -207,6 +208,15 @@ impl Disturber {
         let next = |fault| add_rule(server, few.into(), fault);
         let from_now_on = |fault| add_rule(server, u64::MAX, fault);
         match fault {
+            Fault::NewTenant => sites.application().add_a_tenant(self.subject),
+            Fault::DeletedTenant => sites.application().delete_a_tenant(self.subject),
+            Fault::DeactivatedTenant => sites.application().deactivate_a_tenant(self.subject),
+            Fault::ActivatedTenant => sites.application().activate_a_tenant(self.subject),
+            Fault::NewProperty => sites.application().add_the_property(),
+            Fault::NewAlias => sites.application().add_an_alias(self.subject),
+            Fault::DeletedCollection => sites.application().delete_collection(SHORT_LIVED),
+            Fault::Import => sites.application().import(self.subject),
+
             Fault::KillBefore => {
                 self.signal(Signal::KILL);
                 from_now_on(sandbox::Fault::ResetBefore);
