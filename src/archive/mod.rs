@@ -47,6 +47,7 @@ pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
 pub use reseal::reseal;
 pub use salvage::{Salvaged, salvage};
+pub(crate) use tenants::SKIPPED;
 pub use tenants::tenants_hash;
 pub use trailer::{Ending, Frame, Hex, Integrity, KeyText, TenantEntry, TenantState, Trailer};
 pub use unfinished::{UnfinishedArchive, short_name};

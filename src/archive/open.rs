@@ -287,6 +287,16 @@ impl Archive {
         of_trailer.or(listed).unwrap_or_default()
     }
 
+    /// The inactive tenants that the backup has left out.
+    pub(crate) fn skipped_tenants(&self) -> BTreeSet<&String> {
+        let later = self
+            .tenants()
+            .iter()
+            .filter(|it| it.status == tenants::SKIPPED);
+        let at_start = self.header().options.skipped_tenants.iter();
+        at_start.chain(later.map(|it| &it.name)).collect()
+    }
+
     /// The names of the tenants that the backup selected; `None` if it selected all.
     pub fn selected_tenants(&self) -> Option<&BTreeSet<String>> {
         self.0.selected_tenants.as_ref()

@@ -12,6 +12,10 @@ use super::trailer::{TenantState, Trailer};
 use crate::error::{Error, Kind, Result};
 use crate::model::selected_by;
 
+/// In the table of contents: the status of a tenant that was left out because it was deactivated after the header was
+/// written.
+pub(crate) const SKIPPED: &str = "SKIPPED";
+
 /// A hash of the names of tenants, in any order.
 pub fn tenants_hash<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     let sorted: BTreeSet<&str> = names.into_iter().collect();

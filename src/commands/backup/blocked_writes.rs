@@ -180,7 +180,7 @@ pub(super) async fn describe(
     }
     if !reports_refused_batches(version) {
         let message = format!(
-            "--block-writes needs Weaviate 1.40: {version} reports only the first object of a refused batch, so applications would lose the others"
+            "--block-writes needs Weaviate 1.40, or 1.38 from 1.38.10 on: {version} reports only the first object of a refused batch, so applications would lose the others"
         );
         return Err(Error::new(Kind::Incompatible, message)
             .with_kept("nothing was changed")

@@ -1,19 +1,18 @@
 //! `--verify`: checks the finished archive for damage and compares it with the collection.
 //!
-//! The archive already has its final name, so the job finishes whatever the result is. Only if the server does not
-//! answer or a signal arrives, the next run makes the comparison.
+//! The archive already has its final name, and keeps it whatever the result is. If the server does not answer or a
+//! signal arrives, the next run makes the comparison.
 
 use crate::archive::Archive;
 use crate::commands::backup::DECRYPTED;
 use crate::commands::backup::facts::BackupFacts;
-use crate::commands::backup::job::Backup;
-use crate::commands::compare::diff::{Comparison, SinceBackup, another_life, verify_backup};
+use crate::commands::backup::job::{Backup, open_without_key};
+use crate::commands::compare::diff::{Comparison, Difference, LATE, another_life, verify_backup};
 use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::listing::reconcile;
+use crate::commands::inventory::record;
 use crate::commands::live::identity::{Doubt, Same};
 use crate::commands::live::obligations;
-use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::session::apart;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -38,8 +37,8 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
-        let (archive, compared) = match self.read_back(facts).await {
-            Err(error) if is_damage(&error) => return Ok(damaged(&error)),
+        let (archive, compared) = match self.read_back(job, facts).await {
+            Err(error) if is_damage(&error) => return self.damaged(facts, &error),
             Err(error)
                 if error.kind() == Kind::Unauthorised && self.lineage.recipients.is_some() =>
             {
@@ -55,15 +54,18 @@ impl Backup<'_> {
         let made = if let Some(compared) = compared {
             stage::make(self.session, &self.folder, std::future::ready(compared)).await
         } else {
-            let comparison = async {
-                let since = self.since().await?;
-                self.compare_with_index(self.index(job)?, &since).await
-            };
+            let comparison = self.in_one_life(self.compare_with_index(job));
             self.session.stop.cuts_short(Box::pin(comparison)).await
         };
+        if made
+            .as_ref()
+            .is_ok_and(|it| it.verdict == Verdict::Different)
+        {
+            self.replace(facts, "the archive differs from the collection".to_owned())?;
+        }
         made.or_else(|error| match error.kind() {
             _ if error.is_transient() => Err(not_compared(error)),
-            Kind::Difference => Ok(damaged(&error)),
+            Kind::Difference => self.damaged(facts, &error),
             // A later run could not compare it either.
             Kind::NotFound | Kind::SourceRefused | Kind::Incompatible => {
                 let sentence = not_compared(error).to_string();
@@ -75,12 +77,15 @@ impl Backup<'_> {
 
     /// Reads every byte of the archive. If its objects can be read, they are compared with the collection meanwhile.
     /// Damage is the error, whatever became of the comparison.
-    async fn read_back(&self, facts: &BackupFacts) -> Result<ReadBack> {
+    async fn read_back(&self, job: &Job, facts: &BackupFacts) -> Result<ReadBack> {
         let (storage, name) = (self.storage.clone(), facts.created()?.archive.clone());
         let read = async {
             let archive = apart(move || Archive::open_to_check_in(&storage, &name)).await?;
             let compared = match archive.is_readable() {
-                true => Some(self.compare(archive.clone()).await),
+                true => Some(
+                    self.in_one_life(Box::pin(self.compare(job, &archive)))
+                        .await,
+                ),
                 false => None,
             };
             apart(move || {
@@ -95,30 +100,64 @@ impl Backup<'_> {
         self.session.stop.cuts_short(Box::pin(read)).await
     }
 
-    /// What explains differences.
-    async fn since(&self) -> Result<SinceBackup> {
-        self.check_life().await?;
-        Ok(SinceBackup {
-            ids: self.selection.ids.clone(),
-            is_filtered: !self.selection.filters.is_empty(),
-            rejected: reconcile::read_rejected(&self.folder, 0)?,
-            started: self.started_on_server()?,
-        })
+    async fn compare(&self, job: &Job, archive: &Archive) -> Result<Comparison> {
+        let (session, since) = (self.session, self.since()?);
+        let mut found = verify_backup(
+            session,
+            archive.clone(),
+            &self.client,
+            &since,
+            &self.folder,
+            self.is_before_clear,
+        )
+        .await?;
+        let counts = &mut found.counts;
+        if counts.extra > 0
+            && counts.extra == counts.objects()
+            && self.are_late(&since, job, Some(archive)).await?
+        {
+            *counts.explained.entry(LATE).or_default() += std::mem::take(&mut counts.extra);
+            found
+                .shown
+                .retain(|it| !matches!(it, Difference::Object { .. }));
+        }
+        Ok(found)
     }
 
-    async fn compare(&self, archive: Archive) -> Result<Comparison> {
-        let since = self.since().await?;
-        let to_activate = TenantsToActivate {
-            tenants: self.seen.to_activate.clone(),
-            folder: self.folder.clone(),
-        };
-        verify_backup(self.session, archive, &self.client, since, to_activate).await
+    /// The damage of a differential may be in its base, so a full backup follows.
+    fn damaged(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
+        if self.differences()?.is_some() {
+            self.replace(facts, error.to_string())?;
+        }
+        Ok(Verification::finding(Verdict::Different, error.to_string()))
+    }
+
+    /// Marks the archive and asks for another one, unless this job is final.
+    fn replace(&self, facts: &BackupFacts, why: String) -> Result<()> {
+        // What cannot be opened needs no mark.
+        if self.may_repeat()
+            && let Ok(archive) = open_without_key(&self.storage, &facts.created()?.archive)
+        {
+            record::differs(&archive)?;
+        }
+        self.repeat_because(why)
+    }
+
+    /// Makes a comparison with the collection that was read. Deleted tenants do not stop it, so it checks at both ends.
+    async fn in_one_life<T>(&self, comparison: impl Future<Output = Result<T>>) -> Result<T> {
+        self.check_life().await?;
+        self.look_at_tenants().await?;
+        let found = comparison.await?;
+        if !self.seen.tenants.is_empty() {
+            self.check_life().await?;
+        }
+        Ok(found)
     }
 
     /// After a re-creation every object is newer than the backup, so no loss could be detected.
     async fn check_life(&self) -> Result<()> {
         match self.ask_identity().await? {
-            Same::Yes(_) | Same::Unknown(Doubt::NoMarks(_)) => Ok(()),
+            Same::Yes(_) | Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => Ok(()),
             Same::No(why) => Err(another_life(&why)),
             Same::Unknown(why) => Err(another_life(&why.to_string())),
         }
@@ -132,10 +171,6 @@ fn is_damage(error: &Error) -> bool {
             error.kind(),
             Kind::Difference | Kind::NotFound | Kind::Incompatible
         )
-}
-
-fn damaged(error: &Error) -> Verification {
-    Verification::finding(Verdict::Different, error.to_string())
 }
 
 fn not_compared(error: Error) -> Error {

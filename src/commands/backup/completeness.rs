@@ -1,29 +1,35 @@
 //! Checks that the archive holds every selected object that is older than the backup.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 
 use crate::archive::Assurance;
-use crate::commands::backup::facts::{AtEnd, BackupFacts, Compared};
+use crate::commands::backup::facts::{AtEnd, BackupFacts, Census, Compared};
 use crate::commands::backup::job::Backup;
-use crate::commands::backup::{LACKING, READ_AGAIN};
+use crate::commands::compare::diff::{Change, DELETED_SINCE, SinceBackup};
+use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
+use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
-use crate::commands::listing::reconcile::{Census, Since};
 use crate::commands::live::assurance::ReplicaCheck;
-use crate::commands::live::handle::Fields;
+use crate::commands::live::identity::Same;
 use crate::commands::live::identity::replicas;
-use crate::commands::live::identity::{Same, ask, ask_activating};
 use crate::commands::live::lookup;
 use crate::commands::live::source::list_aliases;
-use crate::commands::live::tenants::activation::UNCOUNTED;
+use crate::commands::live::tenants::activation::{ActivatingSource, UNCOUNTED};
 use crate::commands::session::notes::began;
-use crate::commands::session::shares::SHARES;
 use crate::count::counted;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::job::Job;
 use crate::model::Tenant;
 use crate::weaviate::definitions_match;
+
+/// An insertion behind the cursor and a deletion ahead of it look like an unlisted object, but not this often in a row.
+const LISTINGS: usize = 3;
+
+/// The count of each tenant that lists fewer objects, and the number of these.
+type Shortfalls = BTreeMap<Tenant, (u64, u64)>;
 
 impl Backup<'_> {
     /// Counts again after everything is read, and returns the definition if it changed.
@@ -31,10 +37,16 @@ impl Backup<'_> {
         let name = &self.request.collection;
         let found = lookup::find(self.session, &self.client, name).await?;
         replicas::keep(self.session, &self.client, &self.folder)?;
+        self.look_at_tenants().await?;
         self.check_identity().await?;
-        let active: Vec<Tenant> = self.seen.active().cloned().collect();
-        let counted = self.client.count_in(name, &active).await?;
-        let uncounted = UNCOUNTED.of(&self.folder.state()?)?.unwrap_or(0);
+        let presence = &self.seen.presence;
+        let counted = presence
+            .counted(&self.seen.chosen)
+            .await?
+            .iter()
+            .map(|it| it.1)
+            .sum();
+        let uncounted = UNCOUNTED.of(&self.folder.state()?)?.unwrap_or(0) + presence.changes();
         let is_still = uncounted == 0 && facts.created()?.counted == counted;
         self.judge_reading(is_still.then_some(counted), self.objects_read(job)?)
             .await?;
@@ -60,12 +72,12 @@ impl Backup<'_> {
 
     /// Checks whether it is still the collection that was read.
     pub(super) async fn ask_identity(&self) -> Result<Same> {
-        let (name, policy) = (&self.request.collection, self.session.context().policy);
-        let marks = self.guard.marks();
-        match self.seen.to_activate.is_empty() {
-            true => ask(&policy, &self.client, name, &marks).await,
-            false => ask_activating(&policy, &self.client, name, &marks, &self.folder).await,
-        }
+        let look = || Box::pin(self.guard.look_closely());
+        self.seen
+            .live
+            .policy
+            .run("check the collection", look)
+            .await
     }
 
     pub(super) fn started_on_server(&self) -> Result<i64> {
@@ -97,47 +109,28 @@ impl Backup<'_> {
         };
         let doing = &format!("compare ids of `{name}`, {why}");
         self.session.reporter.event(&Event::Stage { doing });
-        // Over REST, to check what was read over gRPC independently. The counts show whether it is faster to request
-        // single ids.
-        let counts = match self.selection.ids.is_some() && self.seen.tenants.is_empty() {
-            true => &self.seen.counts[..],
-            false => &[],
-        };
-        let source = || self.source(self.seen.chosen.clone(), Fields::ListedKeys, counts);
-        let rejects = reconcile::read_rejected(&self.folder, 0)?;
-        let policy = self.session.context().policy;
-        let started = self.started_on_server()?;
-        let since = Since {
-            started,
-            is_filtered: !self.selection.filters.is_empty(),
-        };
-        let compare = async || {
-            if self.lineage.is_version_2() {
-                let index = self.index(job)?;
-                return reconcile::compare_keys(&policy, &source(), index, &rejects, since).await;
-            }
-            let archive = self.unfinished_archive(facts)?.sealed()?;
-            reconcile::compare(&policy, &source(), &archive, &rejects, since).await
-        };
+        let (all, presence) = (&self.seen.chosen, &self.seen.presence);
         if !is_open {
-            let (census, listed) = compare().await?;
+            let (before, listing) = (
+                self.counts_to_compare(all).await?,
+                self.listing(all.clone()),
+            );
+            let census = Box::pin(self.census(job, facts, &listing)).await?;
             self.ask_for_another_reading(census.lost)?;
-            let mut unlisted = self.unlisted(at_end.counted, listed).await?;
-            if unlisted > 0 {
-                // An insertion behind the cursor and a deletion ahead of it look the same, but not twice.
-                let (_, listed) = compare().await?;
-                unlisted = self.unlisted(at_end.counted, listed).await?;
-            }
+            let unlisted =
+                Box::pin(self.unlisted(self.shortfalls(before, &listing).await?)).await?;
             return Ok(Compared { census, unlisted });
         }
-        let (waiting, active) = (policy.apart(), self.seen.active().cloned().collect());
-        let mut check = ReplicaCheck::new(self.session, &waiting, &self.client, name, active);
+        let waiting = self.session.context().policy.apart();
+        let mut check = ReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
+            .following(presence);
         if facts.created()?.counted != at_end.counted || !self.client.counts_majority() {
             check.await_repairs().await?;
         }
         loop {
+            self.look_at_tenants().await?;
             check.begin().await?;
-            let (census, _) = compare().await?;
+            let census = Box::pin(self.census(job, facts, &self.listing(all.clone()))).await?;
             if let ControlFlow::Break(assurance) = check.end().await? {
                 self.ask_for_another_reading(census.lost)?;
                 // A rewritten object looks new, so an added one may be an old one that the replica lacked.
@@ -162,42 +155,77 @@ impl Backup<'_> {
         Ok(job.tally.accepted + job.tally.rejected - self.activated_objects(job) + unselected)
     }
 
-    /// The number of objects that the server counts but does not list. Not known for activated tenants, nor if only some
-    /// objects are selected. Replicas have their own check.
-    async fn unlisted(&self, counted: u64, listed: u64) -> Result<u64> {
-        let is_checked = self.client.checks_replicas(&self.request.collection);
-        if is_checked || !self.seen.to_activate.is_empty() || self.selection.selects_objects() {
-            return Ok(0);
+    /// Compares the ids of the archive with those of a listing.
+    async fn census(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+        listing: &ActivatingSource,
+    ) -> Result<Census> {
+        let (policy, since) = (&self.seen.live.policy, self.since()?);
+        let (live, mut archive) = (Keys::of(policy, listing), None);
+        let mut census = if self.lineage.is_version_2() {
+            merge(self.index(job)?, live, &since).await?
+        } else {
+            let archive = archive.insert(self.unfinished_archive(facts)?.sealed()?);
+            let (source, lanes) = (archive.source(), reconcile::lanes_in_order(archive));
+            merge(Keys::within(policy, &source, lanes), live, &since).await?
+        };
+        if census.lost > 0 && self.are_late(&since, job, archive.as_ref()).await? {
+            census.added += std::mem::take(&mut census.lost);
         }
-        let active: Vec<Tenant> = self.seen.active().cloned().collect();
-        let name = &self.request.collection;
-        let count = self.client.count_in(name, &active).await?;
-        Ok(match count == counted {
-            true => count.saturating_sub(listed),
-            // The collection is changing, so the counts cannot be compared.
-            false => 0,
-        })
+        Ok(census)
     }
 
-    /// Objects that were missing temporarily, for example because a node was down, are found when everything is read
-    /// again. If objects are missing a second time, the archive records their number.
-    pub(super) fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
-        // What was sent to a pipe cannot be taken back, and the tasks of a partitioned job have ended.
-        let is_final = self.request.delivery.is_some() || SHARES.is_in(&self.state);
-        if lost == 0 || is_final || READ_AGAIN.is_in(&self.state) {
-            return Ok(());
+    /// The counts of the active tenants; `None` if only some objects are selected. Replicas have their own check.
+    async fn counts_to_compare(&self, tenants: &[Tenant]) -> Result<Option<BTreeMap<Tenant, u64>>> {
+        if self.client.checks_replicas(&self.request.collection) || self.selection.selects_objects()
+        {
+            return Ok(None);
         }
-        self.folder
-            .update_state(|state| LACKING.set(state, &lost))?;
-        Err(Error::new(
-            Kind::Exhausted,
-            format!(
-                "the server did not return {}",
-                counted(lost, "existing object")
-            ),
-        )
-        .with_kept("no archive was made")
-        .with_hint("run the command again with --resume; it reads all objects again"))
+        Ok(Some(BTreeMap::from_iter(
+            self.seen.presence.counted(tenants).await?,
+        )))
+    }
+
+    /// Judges a finished listing by the counts that are the same as `before` it.
+    async fn shortfalls(
+        &self,
+        before: Option<BTreeMap<Tenant, u64>>,
+        listing: &ActivatingSource,
+    ) -> Result<Shortfalls> {
+        let Some(mut before) = before else {
+            return Ok(Shortfalls::new());
+        };
+        before.retain(|tenant, count| *count > listing.read_of(tenant));
+        let short = Vec::from_iter(before.keys().cloned());
+        let mut counts = self.seen.presence.counted(&short).await?;
+        counts.retain(|(tenant, count)| before.get(tenant) == Some(count));
+        counts.extend(listing.counts_of_activated());
+        let shortfall = |(tenant, count)| {
+            let listed = listing.read_of(&tenant);
+            (listed < count).then_some((tenant, (count, listed)))
+        };
+        Ok(counts.into_iter().filter_map(shortfall).collect())
+    }
+
+    /// The number of objects that the server counts but does not list, in those of these tenants that do not change.
+    async fn unlisted(&self, mut short: Shortfalls) -> Result<u64> {
+        for _ in 1..LISTINGS {
+            if short.is_empty() {
+                break;
+            }
+            let tenants = Vec::from_iter(short.keys().cloned());
+            let (before, listing) = (
+                self.counts_to_compare(&tenants).await?,
+                self.listing(tenants),
+            );
+            let mut keys = Keys::of(&self.seen.live.policy, &listing);
+            while keys.next().await?.is_some() {}
+            let again = self.shortfalls(before, &listing).await?;
+            short.retain(|tenant, (count, _)| again.get(tenant).is_some_and(|it| it.0 == *count));
+        }
+        Ok(short.values().map(|(count, listed)| count - listed).sum())
     }
 
     /// The number of objects in activated tenants, which were counted while they were active.
@@ -225,18 +253,30 @@ impl Backup<'_> {
         ids.extend(unreadable.iter().map(|key| key.id));
         Ok(Some(ids.len() as u64))
     }
+}
 
-    /// Offloaded tenants, which cannot be in the archive.
-    pub(super) fn offloaded(&self) -> Option<String> {
-        let names = &self.seen.offloaded;
-        (!self.request.schema_only && !names.is_empty()).then(|| {
-            format!(
-                "not in the archive: {}, which cannot be read: {}",
-                counted(names.len() as u64, "offloaded tenant"),
-                names.join(", ")
-            )
-        })
+async fn merge(
+    archived: impl KeyStream<Error = Error>,
+    live: Keys<'_, ActivatingSource>,
+    since: &SinceBackup,
+) -> Result<Census> {
+    let (mut keys, mut census) = (KeyMerge::new(archived, live), Census::default());
+    while let Some((key, pair)) = keys.next().await? {
+        match pair {
+            Pair::First(_) => {
+                let why = since.explanation(Change::Missing, &key, [None; 2]);
+                census.removed += u64::from(why == Some(DELETED_SINCE));
+            }
+            Pair::Second(times) if !since.rejected.contains(&key) => {
+                match since.explanation(Change::Extra, &key, [None, Some(times)]) {
+                    Some(_) => census.added += 1,
+                    None => census.lost += 1,
+                }
+            }
+            Pair::Second(_) | Pair::Both(..) => {}
+        }
     }
+    Ok(census)
 }
 
 /// Objects that the server counts and does not list, so that the archive may be incomplete.
@@ -291,6 +331,7 @@ pub(super) fn notes(
             counted(census.removed, "object")
         ));
     }
+    notes.extend(facts.tenants.iter().flat_map(|it| it.notes.clone()));
     notes.extend(unlisted_aliases(facts));
     notes.extend(
         facts

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use crate::catalog::{self, Reading};
-use crate::commands::backup::request::{is_append_only, is_piped, storage_of};
+use crate::commands::backup::request::{identity, is_append_only, is_piped, storage_of};
 use crate::commands::backup::{BASE, lease};
-use crate::commands::live::identity::check_address;
+use crate::commands::driver::checkpoint::take_over;
+use crate::commands::live::identity::{check_address, is_home};
 use crate::commands::live::obligations;
+use crate::commands::request::BackupOptions;
 use crate::commands::session::cancel::forget;
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::server::Server;
@@ -74,6 +76,31 @@ pub(in crate::commands) async fn cancel(
     forget(Arc::new(folder), state, |folder| {
         discard_loudly(session, folder, state)
     })
+}
+
+/// Removes the unfinished backup of a collection that the server says is deleted. Nothing is left to undo there.
+pub(in crate::commands) async fn discard_orphan(
+    session: &Session,
+    server: &Server,
+    request: &BackupOptions,
+) -> Result<()> {
+    if session.is_dry_run {
+        return Ok(());
+    }
+    let (client, identity) = (server.client(Role::Source)?, identity(request)?);
+    let _hold = match session.state.checkpoint() {
+        Some(it) => take_over(session, it, &it.log_of(&identity.key())).await?,
+        None => None,
+    };
+    let job = session.unfinished(&identity)?;
+    let Some((folder, state)) = job.filter(|it| is_home(&it.1, &client)) else {
+        return Ok(());
+    };
+    folder
+        .obligations()?
+        .iter()
+        .try_for_each(|owed| folder.discharge(owed))?;
+    discard_loudly(session, folder, &state)
 }
 
 /// Cancels killed backups of a collection to a pipe. Nobody can resume them, and they may still block writes.

@@ -4,7 +4,8 @@ use crate::catalog::is_differential;
 use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
 use crate::commands::backup::discard::DISCARDED;
 use crate::commands::backup::lineage::{Lineage, open_base};
-use crate::commands::backup::{BackupOperation, LACKING, lease};
+use crate::commands::backup::tenants::Roster;
+use crate::commands::backup::{BackupOperation, lease, repeat};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_at_home, is_vouched_for,
@@ -16,9 +17,9 @@ use crate::commands::live::source::Inactive;
 use crate::commands::session::is_published;
 use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, age};
 use crate::commands::session::shares::PLANNED;
-use crate::count::counted;
 use crate::error::Result;
 use crate::journal::State;
+use crate::model::Definition;
 use crate::storage::{Staging, Storage};
 
 impl BackupOperation<'_> {
@@ -38,6 +39,15 @@ impl BackupOperation<'_> {
             Inactive::Activate => ask_activating(&policy, client, name, &marks, folder).await?,
             _ => ask(&policy, client, name, &marks).await?,
         };
+        if let Same::Unknown(why) = &same
+            && earlier.continues()
+            && !is_published(state)
+            && !session.is_moved
+            && self.follow.is_due(session, state)?
+        {
+            // A new backup would follow anyway.
+            earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
+        }
         if earlier.continues() && !is_published(state) {
             let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
             let next = match &same {
@@ -100,20 +110,31 @@ impl BackupOperation<'_> {
         {
             return Ok(Some(format!("{why}; the backup starts over")));
         }
-        Ok(LACKING.of(state)?.map(|lost| {
-            let lost = counted(lost, "existing object");
-            format!("the server did not return {lost}; all objects are read again")
-        }))
+        if self.request.inactive == Inactive::Skip
+            && !is_published(state)
+            && !PLANNED.is_in(state)
+            && Roster::of(&earlier.folder)?.is_none()
+            && let Some(text) = earlier.folder.definition()?
+            && Definition::parse(text)?.has_tenants()?
+        {
+            return Ok(Some(format!(
+                "job {} is from an earlier release and has not recorded its tenants; the backup starts over",
+                state.job
+            )));
+        }
+        Ok(repeat::reason(state)?.map(|why| format!("{why}; all objects are read again")))
     }
 
     fn is_too_old(&self, state: &State) -> Result<bool> {
         Ok(age(state.started_at()?) > self.session.resume_within)
     }
 
-    /// True if the job is replaced because it missed some objects.
+    /// True if the job is replaced because its archive does not hold what it should.
     pub(super) fn is_read_again(&self, earlier: &Earlier) -> Result<bool> {
         let state = &earlier.state;
-        Ok(earlier.fate != Fate::Restarts && LACKING.is_in(state) && !self.is_too_old(state)?)
+        Ok(earlier.fate != Fate::Restarts
+            && repeat::reason(state)?.is_some()
+            && !self.is_too_old(state)?)
     }
 
     /// Allows writes again and deactivates tenants. If the collection cannot be identified, the job that runs next

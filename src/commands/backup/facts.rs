@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::archive::TenantState;
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::listing::reconcile::Census;
 use crate::commands::session::facts::learned_by;
 use crate::engine;
 use crate::error::Result;
@@ -54,6 +54,9 @@ pub(super) struct BackupFacts {
     verification: Option<Verification>,
     /// With `--ids` and tenants: how many of the ids were found.
     pub distinct_ids: Option<u64>,
+    /// `None` until the ids are compared, and without tenants or objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenants: Option<ArchivedTenants>,
 }
 
 impl engine::Learned for BackupFacts {
@@ -76,7 +79,7 @@ pub(super) struct Created {
 pub(super) struct AtEnd {
     /// The number of objects after all were read.
     pub counted: u64,
-    /// The number of activated tenants whose count differs from the number of objects read.
+    /// The number of activated tenants whose count differs from the number of objects read, and of changed tenants.
     pub uncounted: u64,
     /// The definition, if it changed during the backup.
     pub definition: Option<Definition>,
@@ -95,6 +98,26 @@ pub(super) struct Compared {
     pub census: Census,
     /// The number of objects that the server counts but does not list.
     pub unlisted: u64,
+}
+
+/// How the ids of archive and collection differ.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Census {
+    /// Missing in the archive, although created before the backup started.
+    pub lost: u64,
+    /// Missing in the archive, and created after the backup started.
+    pub added: u64,
+    /// In the archive, but deleted from the collection.
+    pub removed: u64,
+}
+
+/// What an archive says about its tenants.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct ArchivedTenants {
+    pub states: Vec<TenantState>,
+    pub notes: Vec<String>,
+    /// Why some of them may be incomplete.
+    pub doubt: Option<String>,
 }
 
 impl BackupFacts {

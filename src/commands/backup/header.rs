@@ -10,12 +10,11 @@ use crate::archive::{
 };
 use crate::catalog::twin_of;
 use crate::commands::backup::completeness::{notes, unlisted_objects};
-use crate::commands::backup::facts::{BackupFacts, Created};
+use crate::commands::backup::facts::{BackupFacts, Census, Created};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::lineage::{open_base, workspace};
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, SERVER_VERSION};
-use crate::commands::listing::reconcile::Census;
 use crate::commands::live::identity::replicas;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -25,7 +24,6 @@ use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 use crate::storage::small_file::to_bytes;
 use crate::storage::{Local, Storage as _};
-use crate::weaviate::TenantState;
 use crate::{disk, engine};
 
 /// Far more archives than one collection can get within a second.
@@ -214,13 +212,17 @@ impl Backup<'_> {
         let census = census.unwrap_or_default();
         let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
         notes.extend(assurance);
-        let (tenants, other_tenants) = self.seen.archived_tenants();
+        let tenants = facts
+            .tenants
+            .clone()
+            .unwrap_or_else(|| self.tenants_at_start());
+        doubts.extend(tenants.doubt);
         Ok(Ending {
             // The clock may have been set back during the backup.
             finished: Timestamp::now().max(self.folder.state()?.started_at()?),
             resumed: self.resumed,
-            tenants: tenants.into_iter().map(archived).collect(),
-            other_tenants,
+            tenants: tenants.states,
+            other_tenants: self.seen.archived_tenants().1,
             aliases: at_end.aliases.clone(),
             definition_at_end: at_end.definition.clone(),
             notes,
@@ -333,16 +335,5 @@ impl Backup<'_> {
         self.unfinished_archive(facts)?.publish()?;
         let published = self.folder.update_state(|state| PUBLISHED.set(state));
         published.map(drop)
-    }
-}
-
-fn archived(tenant: &TenantState) -> crate::archive::TenantState {
-    let status = serde_json::json!(tenant.status)
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
-    crate::archive::TenantState {
-        name: tenant.name.clone(),
-        status,
     }
 }

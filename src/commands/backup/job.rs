@@ -14,8 +14,8 @@ use crate::commands::inventory::record;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::Guard;
 use crate::commands::live::obligations;
-use crate::commands::live::source::SourceState;
-use crate::commands::live::tenants::activation::{ActivatingSource, OfCollection};
+use crate::commands::live::source::{Inactive, SourceState};
+use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable, OfCollection};
 use crate::commands::session::report;
 use crate::commands::session::report::Account;
 use crate::commands::session::{Session, is_published};
@@ -45,6 +45,8 @@ pub(super) struct Backup<'a> {
     pub(super) folder: Arc<JobFolder>,
     pub(super) state: State,
     pub(super) resumed: u32,
+    /// True if the collection is deleted afterwards, so that every change of it matters.
+    pub(super) is_before_clear: bool,
     /// Set once the document for a pipe is started.
     pub(super) stream: OnceLock<Arc<Stream>>,
 }
@@ -176,6 +178,19 @@ impl Backup<'_> {
         self.activating(source.counted(counts.iter().cloned()), &tenants)
     }
 
+    /// The ids in these tenants. Over REST, to check what is read over gRPC independently.
+    pub(super) fn listing(&self, tenants: Vec<Tenant>) -> ActivatingSource {
+        // The count shows whether it is faster to request single ids.
+        let is_by_ids = self.selection.ids.is_some() && self.seen.tenants.is_empty();
+        let counts = if is_by_ids {
+            &self.seen.counts[..]
+        } else {
+            &[]
+        };
+        self.source(tenants, Fields::ListedKeys, counts)
+            .if_unreadable(IfUnreadable::Ignore)
+    }
+
     /// The selected part of these tenants, which must be active when they are read.
     pub(super) fn collection_source(
         &self,
@@ -201,6 +216,11 @@ impl Backup<'_> {
             &self.seen.to_activate,
         )
         .guarded(Some(self.guard.clone()))
+        .following(&self.seen.presence)
+        .if_unreadable(match self.request.inactive {
+            Inactive::Refuse => IfUnreadable::Fail,
+            Inactive::Skip | Inactive::Activate => IfUnreadable::LeaveOut,
+        })
     }
 
     /// Deactivates tenants again, whether the job succeeded or not. What fails now stays recorded for the next run or
@@ -212,7 +232,7 @@ impl Backup<'_> {
 }
 
 /// One of our archives, as far as it needs no key.
-fn open_without_key(storage: &Arc<dyn Storage>, name: &str) -> Result<Archive> {
+pub(super) fn open_without_key(storage: &Arc<dyn Storage>, name: &str) -> Result<Archive> {
     let found = Archive::find_ours(storage, name)?;
     found.map_or_else(|| Archive::open_in(storage.clone(), name), Ok)
 }

@@ -10,15 +10,18 @@ mod earlier;
 mod facts;
 mod header;
 mod job;
+mod late_writes;
 mod lease;
 mod lineage;
 mod next_backup;
 mod papers;
 mod plan;
+mod repeat;
 mod replicas;
 mod request;
 mod shares;
 mod stream;
+mod tenants;
 mod verb;
 mod versions;
 
@@ -45,21 +48,19 @@ use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::pipe::Selection;
 use crate::storage::{self, Storage, Writing};
 use crate::weaviate::{Client, Role};
-pub(super) use discard::cancel;
 use discard::discard;
+pub(super) use discard::{cancel, discard_orphan};
 pub(super) use job::complete_if_killed;
 use job::{Backup, FinishedBackup};
 use lease::{Lease, LeaseRequest};
 use lineage::{Lineage, Origin};
 pub(super) use next_backup::{Follow, is_recent};
 use plan::{describe_size, plan};
+use repeat::READ_AGAIN;
 pub use request::put_beside_archive;
 pub(super) use request::{identity, is_piped, with_noted_wishes};
+use tenants::Roster;
 
-/// The number of missed objects; the next run reads all objects again.
-const LACKING: Note<u64> = Note::named("lacking");
-/// Set if an earlier run missed some objects.
-const READ_AGAIN: Flag = Flag::named("read again");
 /// The address of the server at the start of the job, which may have moved since then.
 const CLUSTER: Note<String> = Note::named("cluster");
 /// The server's version.
@@ -116,6 +117,7 @@ pub(super) fn back_up<'a>(
     storage: Arc<dyn Storage>,
     follow: Follow,
 ) -> Running<'a, Outcome> {
+    let (is_before_clear, destination) = (follow == Follow::Always, storage.clone());
     let operation = move |follow| {
         Ok::<_, Error>(BackupOperation {
             session: driver.session,
@@ -128,7 +130,9 @@ pub(super) fn back_up<'a>(
                 .as_ref()
                 .map_or("--output", |_| "--backup-to"),
             is_confirmed_step: driver.is_by_id && driver.step_of.is_some(),
+            is_before_clear,
             follow,
+            is_repeated: false,
             sequel: None,
         })
     };
@@ -136,30 +140,35 @@ pub(super) fn back_up<'a>(
         if request.delivery.is_some() && !driver.session.is_dry_run {
             discard::cancel_killed_pipes(driver.session, server, &request.collection).await?;
         }
-        let mut first = operation(follow)?;
-        let outcome = driver.drive(&mut first).await;
-        let Some(sequel) = first.sequel else {
-            return outcome;
+        let (mut driver, mut job) = (driver.clone(), operation(follow)?);
+        let (mut earlier, mut replaced) = (None, None);
+        let outcome = loop {
+            let outcome = driver.drive(&mut job).await;
+            let is_repeated = matches!(job.sequel, Some(Sequel::ReadAgain(_)));
+            match job.sequel {
+                None => break outcome?,
+                Some(Sequel::ReadAgain(archive)) => replaced = archive,
+                Some(Sequel::NewBackup) => earlier = Some(outcome?),
+            }
+            (driver.unfinished, job) = (Unfinished::Resume, operation(Follow::Never)?);
+            job.is_repeated = is_repeated;
         };
-        let resuming = Driver {
-            unfinished: Unfinished::Resume,
-            ..driver.clone()
-        };
-        let next = resuming.drive(&mut operation(Follow::Never)?).await?;
-        Ok(match (sequel, follow) {
-            (Sequel::NewBackup, Follow::IfOld) => next.after(outcome?),
-            // Only the archive of the current state counts.
-            _ => next,
+        if let Some(archive) = replaced.filter(|_| outcome.exit_code == 0 && request.verify) {
+            repeat::remove_replaced(driver.session, &*destination, &archive);
+        }
+        // Before a clear, only the archive of the current state counts.
+        Ok(match earlier.filter(|_| !is_before_clear) {
+            Some(earlier) => outcome.after(earlier),
+            None => outcome,
         })
     })
 }
 
-/// Why a second job follows in the same run.
-#[derive(Clone, Copy)]
+/// Why another job follows in the same run. Each reason applies at most once.
 enum Sequel {
-    /// Objects were missing for the first time; the next job reads all of them again.
-    ReadAgain,
-    /// The job has only finished the comparison of an earlier archive.
+    /// The next job reads all objects again. With the name of the archive, if it was finished.
+    ReadAgain(Option<String>),
+    /// The job has finished the archive of an earlier run.
     NewBackup,
 }
 
@@ -173,7 +182,10 @@ struct BackupOperation<'a> {
     destination_flag: &'static str,
     /// True if a clear follows that was confirmed only for the collection of the earlier job.
     is_confirmed_step: bool,
+    is_before_clear: bool,
     follow: Follow,
+    /// True for the job after [`Sequel::ReadAgain`], however old the first one has become.
+    is_repeated: bool,
     sequel: Option<Sequel>,
 }
 
@@ -207,14 +219,22 @@ impl Operation for BackupOperation<'_> {
         let found = lookup::find_to_move(session, client, &request.collection).await?;
         warn_of_unfinished_writers(session, client, &request.collection).await?;
         let selection = request.subset.selection(&found.definition)?;
-        let (mut activated, mut reads_again) = (BTreeSet::new(), false);
+        let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
+        let mut at_start = None;
         if let Some(earlier) = earlier.filter(|it| !it.is_refused() && !session.is_dry_run) {
             activated = earlier.activated(&request.collection)?;
-            reads_again = self.is_read_again(earlier)?;
+            reads_again |= self.is_read_again(earlier)?;
+            if earlier.continues()
+                && found.definition.has_tenants()?
+                && !earlier::was_swept(&*self.storage, &earlier.state)?
+            {
+                at_start = Roster::of(&earlier.folder)?.map(|it| it.tenants);
+            }
         }
         let ranges = earlier.map(ranges_of_share).transpose()?.flatten();
         let reads = request.reads(ranges.as_deref());
-        let seen = SourceState::look(session, client, &found, reads, &activated).await?;
+        let seen =
+            SourceState::look_again(session, client, &found, reads, &activated, at_start).await?;
         let lineage = match earlier.filter(|it| it.continues() && !session.is_dry_run) {
             Some(earlier) => Lineage::of(&earlier.folder)?,
             None => {
@@ -336,6 +356,7 @@ impl Operation for BackupOperation<'_> {
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
             lineage.save(folder)?;
+            Roster::save(seen, folder)?;
             // Every run must create the same header, even if the server's answers change.
             folder.save_definition(found.definition.text())
         };
@@ -365,7 +386,7 @@ impl Operation for BackupOperation<'_> {
     async fn run(&mut self, plan: BackupPlan, claimed: Claimed) -> Result<Outcome> {
         let (session, request, storage) = (self.session, self.request, &self.storage);
         let before = claimed.state.clone();
-        let is_followed = self.follow.is_due(session, &before)?;
+        let is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
         let (client, name) = (self.client.clone(), request.collection.clone());
         let guard = Guard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
@@ -374,7 +395,8 @@ impl Operation for BackupOperation<'_> {
         let mut in_use = ArchivesInUse::of_backup(&self.identity, storage, base);
         let verb = Backup {
             lineage: plan.lineage,
-            guard: Arc::new(guard),
+            guard: Arc::new(guard.following(&plan.seen.presence)),
+            is_before_clear: self.is_before_clear,
             storage: storage.clone(),
             lease,
             folder: claimed.folder.clone(),
@@ -420,16 +442,15 @@ impl Operation for BackupOperation<'_> {
         let summary = match outcome {
             Ok(summary) => summary,
             Err(error) if is_lacking(&folder, &error)? => {
-                self.sequel = Some(Sequel::ReadAgain);
+                let archive = is_published(&folder.state()?).then(|| archive_name(&folder));
+                self.sequel = Some(Sequel::ReadAgain(archive.transpose()?));
                 return Err(error);
             }
             Err(error) if request.delivery.is_some() => return Err(close_failed(&folder, error)?),
             Err(error) => return Err(session.forget_refused(folder, error, discard)),
         };
         ended?;
-        if is_published(&before) {
-            next_backup::say(session, &before, is_followed);
-        }
+        next_backup::say(session, &before, is_followed);
         let outcome = Outcome {
             archive: Some(storage.path(&archive_name(&folder)?)),
             unarchived: stage::unarchived(&folder)?,
@@ -441,7 +462,7 @@ impl Operation for BackupOperation<'_> {
 }
 
 fn is_lacking(folder: &JobFolder, error: &Error) -> Result<bool> {
-    Ok(error.kind() == Kind::Exhausted && LACKING.is_in(&folder.state()?))
+    Ok(error.kind() == Kind::Exhausted && repeat::reason(&folder.state()?)?.is_some())
 }
 
 /// Closes a job whose archive could not be delivered: its reader is gone, so nobody can resume it.

@@ -1,6 +1,6 @@
-//! Decides whether a new backup follows when a run only had to finish the comparison of an earlier archive.
+//! Decides whether a new backup follows when a run has finished the archive of an earlier one.
 //!
-//! If that archive is old, for example from last night, the run would otherwise produce no archive, so a new backup
+//! If that archive is old, for example from last night, it lacks what was written since, so a new backup
 //! starts. If it is recent, for example because a script retries in a loop, no backup follows.
 
 use std::time::Duration;
@@ -11,27 +11,24 @@ use crate::error::Result;
 use crate::event::Event;
 use crate::journal::State;
 
-/// Whether a new backup starts after the comparison of an earlier archive.
+/// Whether a new backup starts after an earlier job was finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum Follow {
     /// The job was everything that the user asked for.
     Never,
     /// Start one unless the archive [is recent](is_recent).
     IfOld,
-    /// Start one in any case, because later changes must be archived, too.
+    /// Start one if only the comparison was left, because later changes must be archived, too.
     Always,
 }
 
 impl Follow {
     /// True if a new backup starts after this job.
     pub fn is_due(self, session: &Session, state: &State) -> Result<bool> {
-        if !is_published(state) {
-            return Ok(false);
-        }
         Ok(match self {
             Follow::Never => false,
             Follow::IfOld => !is_recent(session, age(state.started_at()?)),
-            Follow::Always => true,
+            Follow::Always => is_published(state),
         })
     }
 }
@@ -46,6 +43,16 @@ pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
 
 /// Reports the earlier archive, and whether a new backup follows.
 pub(super) fn say(session: &Session, state: &State, is_followed: bool) {
+    if !is_published(state) {
+        if is_followed {
+            let note = format!(
+                "job {} began too long ago to stand for this backup; now a new backup starts",
+                state.job
+            );
+            session.reporter.event(&Event::Note(&note));
+        }
+        return;
+    }
     let archive = state.archives.first().map_or("", String::as_str);
     let next = match is_followed {
         true => "now a new backup starts",

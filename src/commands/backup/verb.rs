@@ -6,7 +6,6 @@ use crate::commands::backup::job::Backup;
 use crate::commands::backup::stream::StreamSink;
 use crate::commands::compare::verify::stage;
 use crate::commands::live::identity::replicas;
-use crate::count::counted;
 use crate::engine::{Ends, Verb};
 use crate::error::Result;
 use crate::job::{Job, Pass, Summary, Tally, Verdict};
@@ -40,7 +39,9 @@ impl Verb for Backup<'_> {
     async fn run(&self, stage: Stage, job: &Job, mut facts: BackupFacts) -> Result<BackupFacts> {
         match stage {
             Stage::Create => {
+                Box::pin(self.add_witnesses()).await?;
                 self.heal_replicas().await?;
+                Box::pin(self.list_recent_objects()).await?;
                 if self.request.block_writes.is_some() {
                     self.write_block()
                         .warn_of_other_block(&self.session.context().policy)
@@ -61,6 +62,7 @@ impl Verb for Backup<'_> {
             Stage::Seal => self.seal(job, &facts, None)?,
             Stage::Compare => {
                 facts.compare(self.compare_ids(job, &facts).await?);
+                facts.tenants = self.tenants_at_end(job).await?;
                 facts.distinct_ids = self.distinct_ids(job, &facts).await?;
             }
             Stage::SealAgain => self.seal(job, &facts, Some(facts.compared()?.census))?,
@@ -111,12 +113,11 @@ impl Verb for Backup<'_> {
         let compared = facts.compared()?;
         let is_filtered = !self.selection.filters.is_empty();
         let mut notes = notes(job, facts, compared.census, is_filtered);
-        if !self.seen.skipped.is_empty() {
-            notes.push(format!(
-                "left out: {}",
-                counted(self.seen.skipped.len() as u64, "inactive tenant")
-            ));
-        }
+        let tenants = facts
+            .tenants
+            .clone()
+            .unwrap_or_else(|| self.tenants_at_start());
+        let missing_tenants = self.missing_tenants(&tenants, &mut notes);
         let whole = Tally {
             accepted: job.tally.accepted + self.differences()?.map_or(0, |it| it.unchanged),
             ..job.tally
@@ -126,11 +127,11 @@ impl Verb for Backup<'_> {
         let left_out: Vec<String> = [
             unlisted_objects(compared),
             self.missing_proof()?,
-            self.offloaded(),
             self.request.subset.missing_ids(whole, facts.distinct_ids),
         ]
         .into_iter()
         .flatten()
+        .chain(missing_tenants)
         .collect();
         let is_whole = job.tally.rejected == 0
             && left_out.is_empty()

@@ -9,7 +9,8 @@ use crate::commands::backup::job::Backup;
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::tenants::activation::ActivatingSource;
+use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable};
+use crate::commands::session::is_published;
 use crate::error::{Error, Result};
 use crate::format::{Digester, Shape};
 use crate::job::Bounds;
@@ -54,7 +55,10 @@ impl Backup<'_> {
         let fields = shape.as_ref().map_or(Fields::Keys, |_| self.seen.fields);
         let keys = self.collection_source(Vec::new(), fields).keys_at_once();
         let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
-        let source = self.source(self.seen.chosen.clone(), fields, &self.seen.counts);
+        let mut source = self.source(self.seen.chosen.clone(), fields, &self.seen.counts);
+        if is_published(&self.folder.state()?) {
+            source = source.if_unreadable(IfUnreadable::Ignore);
+        }
         let (source, all) = (self.watching_block(source), vec![Bounds::ALL_KEYS]);
 
         Ok(LiveVersions {

@@ -134,17 +134,12 @@ impl<'a> Scan<'a> {
             };
             self.session.stop.check()?;
             let (client, name) = (&*plan.client, &plan.name);
-            // A tenant that an application has activated since the plan stays active.
-            let inactive = Vec::from_iter(self.with_status(names, TenantStatus::Cold).await?);
-            let activate = || obligations::activate(folder, client, name, &inactive);
-            let owed = policy.run("activate tenants", activate).await?;
+            let activate = || obligations::activate(folder, client, name, names);
+            policy.run("activate tenants", activate).await?;
             let window = names.iter().map(|it| Tenant::named(it)).collect();
             self.scan_window(window).await?;
-            if !inactive.is_empty() {
-                let deactivate = || obligations::deactivate(client, name, &inactive);
-                policy.run("deactivate tenants", deactivate).await?;
-                folder.discharge(&owed)?;
-            }
+            let deactivate = || obligations::deactivate_own(folder, client, name, names);
+            policy.run("deactivate tenants", deactivate).await?;
         }
         Ok(self.report)
     }

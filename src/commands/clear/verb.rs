@@ -47,7 +47,7 @@ pub(super) struct Clear<'a> {
     /// Inactive tenants that are activated to delete their objects by id.
     pub(super) to_activate: BTreeSet<Tenant>,
     /// Set when this run has activated them.
-    pub(super) activated: OnceCell<Obligation>,
+    pub(super) activated: OnceCell<()>,
     /// True if some tenants are inactive.
     pub(super) has_inactive: bool,
     pub(super) live: Handle,
@@ -258,11 +258,10 @@ impl Clear<'_> {
 
     async fn count_activated(&self, tenants: &[String]) -> Result<u64> {
         let name = &self.request.collection;
-        let owed = obligations::activate(&self.folder, &self.client, name, tenants).await?;
+        obligations::activate(&self.folder, &self.client, name, tenants).await?;
         let named: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
         let count = self.client.count_in(name, &named).await?;
-        obligations::deactivate(&self.client, name, tenants).await?;
-        self.folder.discharge(&owed)?;
+        obligations::deactivate_own(&self.folder, &self.client, name, tenants).await?;
         Ok(count)
     }
 

@@ -1,7 +1,4 @@
-//! Compares live and archived ids after a backup, because the collection may have changed in the meantime.
-//!
-//! Both sides are read in key order and merged in constant memory. Creation times show whether an object is missing
-//! from the archive or was added later.
+//! Questions that one pass over sorted keys answers, in constant memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,76 +14,6 @@ use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Source, Suspicion};
 use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, is_closed};
-
-/// The result of the comparison.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Census {
-    /// Missing in the archive, although created before the backup started.
-    pub lost: u64,
-    /// Missing in the archive, and created after the backup started.
-    pub added: u64,
-    /// In the archive, but deleted from the collection.
-    pub removed: u64,
-}
-
-/// How an object is told to be older than the backup.
-#[derive(Clone, Copy)]
-pub(crate) struct Since {
-    /// The server's time at the start, in Unix milliseconds.
-    pub started: i64,
-    /// True if only matching objects are read. Then an older object may match only since it was changed.
-    pub is_filtered: bool,
-}
-
-impl Census {
-    fn live_only(&mut self, times: Times, since: Since) {
-        let then = match since.is_filtered {
-            true => times.updated,
-            false => times.created,
-        };
-        if then < since.started {
-            self.lost += 1
-        } else {
-            self.added += 1
-        }
-    }
-}
-
-/// Compares the live ids with those in a finished archive; also returns the number of live ids. `known` are the objects
-/// that could not be read.
-pub(crate) async fn compare(
-    policy: &Policy,
-    live: &impl Source,
-    archive: &Archive,
-    known: &BTreeSet<Key>,
-    since: Since,
-) -> Result<(Census, u64)> {
-    let archived = archive.source();
-    let archived = Keys::within(policy, &archived, lanes_in_order(archive));
-    compare_keys(policy, live, archived, known, since).await
-}
-
-/// Like [`compare`], with the keys of the archive.
-pub(crate) async fn compare_keys(
-    policy: &Policy,
-    live: &impl Source,
-    archived: impl KeyStream<Error = Error>,
-    known: &BTreeSet<Key>,
-    since: Since,
-) -> Result<(Census, u64)> {
-    let (mut census, mut listed) = (Census::default(), 0);
-    let live = Keys::of(policy, live);
-    let mut keys = KeyMerge::new(archived, live);
-    while let Some((key, pair)) = keys.next().await? {
-        listed += u64::from(!matches!(pair, Pair::First(_)));
-        match pair {
-            Pair::First(_) => census.removed += 1,
-            Pair::Second(times) if !known.contains(&key) => census.live_only(times, since),
-            Pair::Second(_) | Pair::Both(..) => {}
-        }
-    }
-    Ok((census, listed))
-}
 
 /// Live objects that the archive lacks or has with another update time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -140,7 +67,7 @@ pub(crate) async fn ids(policy: &Policy, source: &impl Source) -> Result<BTreeSe
 }
 
 /// One lane per frame, sorted by first key. The lanes of a backup do not overlap, so this is the order of keys.
-fn lanes_in_order(archive: &Archive) -> Vec<Bounds> {
+pub(crate) fn lanes_in_order(archive: &Archive) -> Vec<Bounds> {
     let frames = archive
         .trailer()
         .map(|trailer| trailer.integrity.frames.as_slice())

@@ -12,6 +12,7 @@ use std::time::Duration;
 use crate::archive::Assurance;
 use crate::commands::listing::reconcile;
 use crate::commands::live::lookup;
+use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
@@ -47,7 +48,9 @@ pub(crate) struct ReadCounts<'a> {
     name: &'a CollectionName,
     tenants: Vec<Tenant>,
     /// The count of each tenant before the read; `None` if it cannot change or is not needed.
-    before: Option<Vec<u64>>,
+    before: Option<Vec<Option<u64>>>,
+    /// Set if tenants that are not active have no count.
+    presence: Option<&'a Presence>,
     /// The tenants whose still count differed from the read before.
     suspects: Option<BTreeSet<Tenant>>,
 }
@@ -65,6 +68,7 @@ impl<'a> ReadCounts<'a> {
             name,
             tenants,
             before: None,
+            presence: None,
             suspects: None,
         }
     }
@@ -136,9 +140,20 @@ impl<'a> ReadCounts<'a> {
         })
     }
 
-    async fn counts(&self) -> Result<Vec<u64>> {
+    async fn counts(&self) -> Result<Vec<Option<u64>>> {
+        let policy = self.policy.apart();
+        if let Some(presence) = self.presence {
+            return policy
+                .run("count objects", || presence.counts(&self.tenants))
+                .await;
+        }
         let count = || self.client.counts_of(self.name, &self.tenants);
-        self.policy.apart().run("count objects", count).await
+        Ok(policy
+            .run("count objects", count)
+            .await?
+            .into_iter()
+            .map(Some)
+            .collect())
     }
 
     async fn compare_counts(
@@ -158,8 +173,9 @@ impl<'a> ReadCounts<'a> {
         let listed = |tenant: &Tenant| evidence.listed.get(tenant).copied().unwrap_or(0);
         let counts = self.tenants.iter().zip(before.iter().zip(&after));
         let still = counts.filter(|(_, (before, after))| before == after);
-        let mut differing: Vec<(&Tenant, u64)> =
-            still.map(|(tenant, (count, _))| (tenant, *count)).collect();
+        let mut differing: Vec<(&Tenant, u64)> = still
+            .filter_map(|(tenant, (count, _))| Some((tenant, (*count)?)))
+            .collect();
         differing.retain(|(tenant, count)| differs(listed(tenant), *count));
         let has_moved = *before != after;
         if let Some(suspects) = self.suspects.as_ref().filter(|_| has_moved) {
@@ -227,6 +243,12 @@ impl<'a> ReplicaCheck<'a> {
             began: None,
             has_repeated: false,
         }
+    }
+
+    /// Counts only the tenants that are active at the time.
+    pub fn following(mut self, presence: &'a Presence) -> Self {
+        self.counts.presence = Some(presence);
+        self
     }
 
     /// Call it before each read of all tenants.

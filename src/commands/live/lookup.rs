@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::commands::live::identity::replicas;
+use crate::commands::live::tenants::presence::with_status;
 use crate::commands::session::Session;
-use crate::error::{Error, IoContext, Kind, Result};
+use crate::error::{Error, IoContext, Kind, Reaction, Result};
 use crate::event::Plan;
 use crate::model::{CollectionName, Definition, PropertyType, Tenant, closest, selected_by};
 use crate::storage;
 use crate::weaviate::{
-    Capability, Client, Collection, Incarnation, Meta, NEWEST_TESTED, Role, Transport, referring,
-    version_numbers,
+    Capability, Client, Collection, Incarnation, Meta, NEWEST_TESTED, Role, TenantStatus,
+    Transport, referring, version_numbers,
 };
 
 /// The time limit for a try that starts just before the time is up.
@@ -136,13 +137,33 @@ pub(crate) async fn confirm_grpc(
     name: &CollectionName,
     tenant: &Tenant,
 ) -> Result<()> {
+    confirm_grpc_among(session, client, name, std::slice::from_ref(tenant)).await
+}
+
+/// The same with the first of these tenants that is still active.
+pub(crate) async fn confirm_grpc_among(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[Tenant],
+) -> Result<()> {
     let policy = session.context().policy;
-    let confirmed = policy
-        .run("compare gRPC with REST", || {
-            client.confirm_grpc(name, tenant)
-        })
-        .await;
-    confirmed.or_else(|error| fall_back_to_rest(session, client, error))
+    for tenant in tenants {
+        let Err(error) = policy
+            .run("compare gRPC with REST", || {
+                client.confirm_grpc(name, tenant)
+            })
+            .await
+        else {
+            break;
+        };
+        let names = Vec::from_iter(tenant.name().map(str::to_owned));
+        let active = with_status(client, name, &names, TenantStatus::Hot).await;
+        if !active.is_ok_and(|active| active != names) {
+            return fall_back_to_rest(session, client, error);
+        }
+    }
+    Ok(())
 }
 
 /// Warns once if objects are counted by listing them, which is slow.
@@ -302,6 +323,12 @@ pub(crate) async fn incarnation(
                 return Ok(seen);
             }
             Err(error) => {
+                if error.reaction() == Reaction::Suspect
+                    && client.role() == Role::Source
+                    && matches!(client.collection(name).await, Ok(Collection::Missing))
+                {
+                    return Err(missing(session, client, name).await);
+                }
                 if error.is_transient() && !is_said {
                     warn_waiting(session, &error);
                     is_said = true;

@@ -303,21 +303,20 @@ impl Member<'_> {
         if !self.archive.is_ours() {
             return foreign_tenants(&self.archive, selection);
         }
-        let skipped: BTreeSet<&String> = self
-            .archive
-            .header()
-            .options
-            .skipped_tenants
-            .iter()
-            .collect();
+        let skipped = self.archive.skipped_tenants();
         let mut tenants = Vec::new();
-        for tenant in self.archive.tenants() {
+        for tenant in self
+            .archive
+            .tenants()
+            .iter()
+            .filter(|it| !skipped.contains(&it.name))
+        {
             let is_chosen = selection
                 .tenants
                 .as_ref()
                 .is_none_or(|chosen| chosen.contains(&Tenant::named(&tenant.name)));
             let status = status_of(&tenant.status)?;
-            if is_chosen && !is_offloaded(status) && !skipped.contains(&tenant.name) {
+            if is_chosen && !is_offloaded(status) {
                 tenants.push(TenantState {
                     name: tenant.name.clone(),
                     status,

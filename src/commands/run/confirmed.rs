@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Doubt, Marks, Same, ask, first_witnesses};
+use crate::commands::live::handle::Handle;
+use crate::commands::live::identity::{Doubt, Marks, Same, ask, spread_witnesses};
 use crate::commands::live::lookup;
 use crate::commands::run::outcomes::is_resumable;
 use crate::commands::session::Session;
@@ -115,8 +115,8 @@ async fn marks_of(
             let active = tenants.iter().filter(|it| it.status == TenantStatus::Hot);
             readable = active.map(|it| Tenant::named(&it.name)).collect();
         }
-        let source = Handle::new(session, client, name, &definition).source(Fields::Keys, readable);
-        marks.add(first_witnesses(&policy, &source).await?);
+        let live = Handle::new(session, client, name, &definition);
+        marks.add(spread_witnesses(&live, &readable).await?);
     }
     Ok(Some(marks))
 }

@@ -142,17 +142,12 @@ async fn broken_backup(
 ) -> elysiactl::commands::BackupRequest {
     let mut request = backup_request(&support::rest(sandbox), "Kind", out);
     request.inactive = Inactive::Activate;
-    // After some pages every request fails, including those that deactivate the tenants.
+    // From the third activation on, the tenants cannot be deactivated.
+    let states = "/v1/schema/Kind/tenants";
     sandbox.faults().add(Rule::new(
-        "GET",
-        "/v1/objects",
-        When::Nth(30..=10_000),
-        unavailable(),
-    ));
-    sandbox.faults().add(Rule::new(
-        "GET",
-        "/v1/schema/Kind/tenants/t",
-        When::Always,
+        "PUT",
+        states,
+        When::Nth(6..=10_000),
         unavailable(),
     ));
     session.policy.patience = Some(std::time::Duration::from_millis(50));

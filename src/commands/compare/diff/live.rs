@@ -5,10 +5,12 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 
 use super::end::{End, Seen};
+use super::late::{LATE, Lacking, SLOWEST_WRITE};
 use super::merge::{Computed, Judge, Judgement};
 use super::{DiffRequest, Everything, Wanted, compare};
 use crate::archive::{Archive, Selection};
@@ -16,11 +18,13 @@ use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::inventory::reading::ArchivesInUse;
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::tenants::activation::TenantsToActivate;
+use crate::commands::live::tenants::presence::{Obstacle, Presence};
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::format::Digest;
 use crate::job::Verdict;
+use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, IdSet, Key, Renames, Times};
 use crate::weaviate::{Client, Replicas, with_names};
 
@@ -72,33 +76,36 @@ pub(crate) async fn verify_cluster(
     compare(session, one, two, &wanted, &Everything).await
 }
 
-/// Compares the archive with the current collection. Activates the tenants in `to_activate` to read them.
+/// Compares the archive with the current collection. Applications may have changed definition, aliases and tenants,
+/// unless the collection `must_be_still`.
 pub(crate) async fn verify_backup(
     session: &Session,
     archive: Archive,
     client: &Client,
-    since: SinceBackup,
-    to_activate: TenantsToActivate,
+    since: &SinceBackup,
+    folder: &Arc<JobFolder>,
+    must_be_still: bool,
 ) -> Result<Comparison> {
     let name = archive.header().collection.clone();
     let one = Seen::of_archive(archive);
     let mut two = Seen::of_collection(session, client, &name).await?;
     // A clear that follows may still block writes.
-    two.definition = blocked_writes::before(&to_activate.folder, two.definition)?;
-    two.allow_activation(to_activate);
+    two.definition = blocked_writes::before(folder, two.definition)?;
+    if let Some(presence) = &since.presence {
+        two.follow(presence, folder);
+    }
     let policy = session.context().policy;
     two.select_like(&one, since.ids.as_ref(), &policy).await?;
     let wanted = Wanted {
         limit: NAMED,
-        // A tenant that became inactive since then is reported as not compared, so the result is incomplete.
         skip_inactive: true,
         selection: Selection::default(),
         is_archive_the_measure: true,
-        is_definition_compared: true,
+        is_definition_compared: must_be_still,
         renames: None,
         is_change_told: false,
     };
-    compare(session, one, two, &wanted, &since).await
+    compare(session, one, two, &wanted, since).await
 }
 
 /// The part of an archive that a restore wrote, and where.
@@ -209,6 +216,7 @@ pub(super) fn is_new(times: Times, since: i64, is_filtered: bool) -> bool {
 }
 
 /// What is known about the backup that is compared.
+#[derive(Default)]
 pub(crate) struct SinceBackup {
     /// The ids that it selected.
     pub ids: Option<IdSet>,
@@ -218,6 +226,11 @@ pub(crate) struct SinceBackup {
     pub rejected: BTreeSet<Key>,
     /// When the backup started, in Unix milliseconds by the server's clock.
     pub started: i64,
+    /// False if it may have read an object from a stale replica.
+    pub has_true_versions: bool,
+    /// Gets the objects that it lacks without an explanation.
+    pub lacking: Lacking,
+    pub presence: Option<Arc<Presence>>,
 }
 
 /// The error for a collection that was deleted or re-created after the backup: a comparison would prove nothing.
@@ -226,14 +239,26 @@ pub(crate) fn another_life(why: &str) -> Error {
 }
 
 impl SinceBackup {
-    /// Why a difference is no loss, if it is none.
+    fn is_recent(&self, time: i64) -> bool {
+        time > 0 && time >= self.started - SLOWEST_WRITE
+    }
+
+    fn is_unreadable(&self, key: &Key) -> bool {
+        let obstacle = self
+            .presence
+            .as_ref()
+            .and_then(|it| it.obstacle(&key.tenant));
+        matches!(obstacle, Some(Obstacle::Unreadable(_)))
+    }
+
+    /// Why a difference is no loss, if it is none. The `times` are those in the archive and in the collection.
     pub fn explanation(
         &self,
         change: Change,
         key: &Key,
-        times: Option<Times>,
+        times: [Option<Times>; 2],
     ) -> Option<&'static str> {
-        match self.judge(change, key, times) {
+        match self.judge_both(change, key, times) {
             Judgement::Explained(why) => Some(why),
             Judgement::Differs | Judgement::Ignored => None,
         }
@@ -241,9 +266,35 @@ impl SinceBackup {
 }
 
 impl Judge for SinceBackup {
+    fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
+        match (self.judge(change, key, times[1]), times) {
+            // The backup has read the version before this one, so this one was stored later.
+            (Judgement::Differs, [Some(then), Some(now)])
+                if self.has_true_versions
+                    && then.updated != now.updated
+                    && self.is_recent(now.updated) =>
+            {
+                Judgement::Explained(LATE)
+            }
+            (Judgement::Differs, [None, Some(now)]) => {
+                let time = if self.is_filtered {
+                    now.updated
+                } else {
+                    now.created
+                };
+                self.lacking.add(key, self.is_recent(time));
+                Judgement::Differs
+            }
+            (judgement, _) => judgement,
+        }
+    }
+
     fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         let times = times.unwrap_or_default();
         match change {
+            Change::Missing if self.is_unreadable(key) => Judgement::Explained(
+                "objects that were not compared, because their tenant was deactivated",
+            ),
             Change::Missing => Judgement::Explained(DELETED_SINCE),
             Change::Extra if self.rejected.contains(key) => {
                 Judgement::Explained("objects that the backup could not read")
@@ -365,10 +416,9 @@ mod tests {
     fn only_objects_newer_than_the_backup_and_rejected_objects_are_explained() {
         let rejected = BTreeSet::from([Key::of(ObjectId::from_u128(9))]);
         let judge = SinceBackup {
-            ids: None,
-            is_filtered: false,
             rejected,
             started: 1_000,
+            ..SinceBackup::default()
         };
         for (change, id, times, expected) in [
             (Change::Extra, 1, Some((999, 2_000)), "differs"),

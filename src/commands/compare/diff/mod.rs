@@ -7,6 +7,7 @@
 mod copied;
 mod definition;
 mod end;
+mod late;
 mod live;
 mod merge;
 mod names;
@@ -35,6 +36,7 @@ use crate::weaviate::Replicas;
 
 pub(crate) use copied::{CopiedPart, verify_copy};
 pub use end::End;
+pub(crate) use late::{LATE, Lacking, SLOWEST_WRITE};
 pub(crate) use live::verify_cluster;
 pub use live::verify_live;
 pub(crate) use live::{

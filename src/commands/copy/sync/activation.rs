@@ -6,7 +6,6 @@ use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::TenantPair;
 use crate::commands::live::obligations;
 use crate::error::Result;
-use crate::journal::Obligation;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::{TenantState, TenantStatus};
 
@@ -46,7 +45,6 @@ pub(super) fn windows(
 pub(super) struct Activated {
     pub source: Vec<String>,
     pub standby: Vec<String>,
-    owed: Option<Obligation>,
 }
 
 impl Standby<'_> {
@@ -79,18 +77,17 @@ impl Standby<'_> {
         let (policy, name) = (self.session.context().policy, &self.request.collection);
         if !source.is_empty() {
             let activate = || obligations::activate(folder, self.source, name, &done.source);
-            let owed = policy.run("activate tenants", activate).await?;
-            done.owed = Some(owed);
+            policy.run("activate tenants", activate).await?;
         }
         self.set_status(&done.standby, TenantStatus::Hot).await
     }
 
     pub async fn deactivate(&self, done: Activated) -> Result<()> {
-        if let (Some(folder), Some(owed)) = (self.folder, &done.owed) {
+        if let Some(folder) = self.folder {
             let (policy, name) = (self.session.context().policy, &self.request.collection);
-            let deactivate = || obligations::deactivate(self.source, name, &done.source);
+            let deactivate =
+                || obligations::deactivate_own(folder, self.source, name, &done.source);
             policy.run("deactivate tenants", deactivate).await?;
-            folder.discharge(owed)?;
         }
         self.set_status(&done.standby, TenantStatus::Cold).await
     }

@@ -1,10 +1,10 @@
-//! Identifies a collection whose witnesses are all in inactive tenants: activates a few of them and deactivates them
-//! again.
+//! Identifies a collection by its witnesses in inactive tenants: activates a few of them and deactivates them again.
 //!
 //! Only for a job that may activate tenants anyway. The tenants are recorded before they are activated.
 
 use super::{Doubt, Marks, Same, look};
 use crate::commands::live::obligations;
+use crate::commands::live::tenants::presence::with_status;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::CollectionName;
@@ -14,7 +14,7 @@ use crate::weaviate::{Client, TenantStatus};
 /// The maximum number of tenants that are activated at the same time.
 const MAX_ACTIVATED: usize = 8;
 
-/// Identifies the collection. Activates the tenants of the oldest witnesses only if no other witness can be checked.
+/// Identifies the collection. Activates the tenants of witnesses only if no other witness proves it.
 pub(crate) async fn ask_activating(
     policy: &Policy,
     client: &Client,
@@ -24,30 +24,27 @@ pub(crate) async fn ask_activating(
 ) -> Result<Same> {
     let ask = || look(client, name, marks);
     let same = policy.run("check the collection", ask).await?;
-    if !matches!(same, Same::Unknown(Doubt::Inactive(_))) {
+    if !matches!(
+        same,
+        Same::Unknown(Doubt::Inactive(_) | Doubt::NotFound(..))
+    ) {
         return Ok(same);
     }
-    let mut tenants: Vec<String> = Vec::new();
-    for tenant in marks.witnesses.iter().filter_map(|it| it.key.tenant.name()) {
-        if tenants.len() < MAX_ACTIVATED && !tenants.iter().any(|known| known == tenant) {
-            tenants.push(tenant.to_owned());
-        }
-    }
-    let states = policy.run("check tenants", || client.states_of(name, &tenants));
-    let inactive: Vec<String> = states
-        .await?
-        .into_iter()
-        .filter(|tenant| tenant.status == TenantStatus::Cold)
-        .map(|tenant| tenant.name)
-        .collect();
+    let tenants = marks.witness_tenants();
+    let find = || with_status(client, name, &tenants, TenantStatus::Cold);
+    let mut inactive = match policy.run("check tenants", find).await {
+        // The collection that is there now may have no tenants.
+        Err(error) if error.kind() == client.role().refused() => return Ok(same),
+        inactive => inactive?,
+    };
+    inactive.truncate(MAX_ACTIVATED);
     if inactive.is_empty() {
         return Ok(same);
     }
     let activate = || obligations::activate(folder, client, name, &inactive);
-    let owed = policy.run("activate tenants", activate).await?;
+    policy.run("activate tenants", activate).await?;
     let same = policy.run("check the collection", ask).await;
-    let put_back = || obligations::deactivate(client, name, &inactive);
+    let put_back = || obligations::deactivate_own(folder, client, name, &inactive);
     policy.run("deactivate tenants", put_back).await?;
-    folder.discharge(&owed)?;
     same
 }

@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use tokio::sync::RwLock;
 
-use super::{Doubt, Marks, Same, Witness, look};
+use super::{Doubt, Marks, Same, Witness, ask_activating, look};
+use crate::commands::live::tenants::presence::Presence;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::journal::{JobFolder, State};
@@ -34,6 +35,8 @@ pub(crate) struct Guard {
     known: Mutex<Known>,
     /// See [`Recognise::writes`].
     writes: RwLock<()>,
+    /// Set if the job continues when tenants are deleted or deactivated.
+    presence: Option<Arc<Presence>>,
 }
 
 struct Known {
@@ -86,6 +89,15 @@ impl Guard {
             folder,
             known: Mutex::new(known),
             writes: RwLock::default(),
+            presence: None,
+        }
+    }
+
+    /// For a job that follows what applications do to the tenants.
+    pub fn following(self, presence: &Arc<Presence>) -> Self {
+        Guard {
+            presence: Some(presence.clone()),
+            ..self
         }
     }
 
@@ -125,12 +137,40 @@ impl Guard {
     /// Checks without retries.
     pub async fn look(&self) -> Result<Same> {
         let same = look(&self.client, &self.name, &self.marks()).await?;
-        if !matches!(same, Same::Unknown(Doubt::NotFound(..))) {
-            return Ok(same);
+        if matches!(same, Same::Unknown(Doubt::NotFound(..))) {
+            return Box::pin(self.look_closely()).await;
         }
+        Ok(self.unless_deleted(same))
+    }
+
+    /// Also checks the witnesses in inactive tenants, if the job may activate them.
+    pub async fn look_closely(&self) -> Result<Same> {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;
-        look(&self.client, &self.name, &self.marks()).await
+        let (client, name, marks) = (&self.client, &self.name, &self.marks());
+        Ok(
+            self.unless_deleted(match self.presence.as_ref().filter(|it| it.may_activate) {
+                Some(it) => {
+                    ask_activating(&it.live.policy, client, name, marks, &self.folder).await?
+                }
+                None => look(client, name, marks).await?,
+            }),
+        )
+    }
+
+    /// In a re-created collection, the tenants of all witnesses may seem merely deleted.
+    fn unless_deleted(&self, same: Same) -> Same {
+        let witnesses = &self.known().marks.witnesses;
+        match (&same, &self.presence) {
+            (Same::Unknown(Doubt::Inactive(name)), Some(presence))
+                if witnesses
+                    .iter()
+                    .all(|it| presence.is_deleted(&it.key.tenant)) =>
+            {
+                Same::Unknown(Doubt::NotFound(name.clone(), witnesses.len()))
+            }
+            _ => same,
+        }
     }
 
     /// Refuses if the collection is a different one, or can no longer be identified.

@@ -111,11 +111,14 @@ impl Marks {
         }
     }
 
-    /// The tenants that hold witnesses.
+    /// The tenants that hold witnesses, those of the oldest first.
     pub fn witness_tenants(&self) -> Vec<String> {
         let named = self.witnesses.iter().filter_map(|it| it.key.tenant.name());
-        let named: BTreeSet<&str> = named.collect();
-        named.into_iter().map(str::to_owned).collect()
+        let mut seen = BTreeSet::new();
+        named
+            .filter(|it| seen.insert(*it))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// The text of `identity.json`.

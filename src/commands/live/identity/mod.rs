@@ -21,6 +21,7 @@ mod writers;
 
 use std::fmt;
 
+use crate::commands::live::tenants::presence::with_status;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{JobFolder, State};
@@ -33,7 +34,7 @@ pub(crate) use marks::{LastDeletion, Left, Marks, Witness};
 pub(crate) use place::{are_different_clusters, check_address};
 pub use source::as_source;
 pub(crate) use source::{note_source, record_source_move};
-pub(crate) use witness::{MAX_FIRST_WITNESSES, first_witnesses};
+pub(crate) use witness::{MAX_FIRST_WITNESSES, first_witnesses, spread_witnesses};
 pub(crate) use writers::{unfinished_writers, warn_of_unfinished_writers};
 
 /// Whether a collection is the one of a job.
@@ -179,29 +180,26 @@ async fn check_witnesses(
     if marks.witnesses.is_empty() {
         return Ok(Same::Unknown(Doubt::NoMarks(name.clone())));
     }
-    let tenants = marks.witness_tenants();
-    let active: Option<Vec<String>> = match found.has_tenants()? {
-        false => None,
-        true => {
-            let states = client.states_of(name, &tenants).await?.into_iter();
-            let active = states.filter(|tenant| tenant.status == TenantStatus::Hot);
-            Some(active.map(|tenant| tenant.name).collect())
-        }
+    let has_tenants = found.has_tenants()?;
+    let tenants = if has_tenants {
+        marks.witness_tenants()
+    } else {
+        vec![String::new()]
     };
-    let mut asked = 0;
-    for witness in &marks.witnesses {
-        let tenant = witness.key.tenant.name();
-        let can_be_asked = match (&active, tenant) {
-            (None, None) => true,
-            (Some(active), Some(tenant)) => active.iter().any(|name| name == tenant),
-            _ => false,
-        };
-        if !can_be_asked {
-            continue;
+    // Over REST the state of each tenant takes a request.
+    let (at_once, mut asked) = (if client.has_grpc() { usize::MAX } else { 1 }, 0);
+    for some in tenants.chunks(at_once) {
+        let mut active = some.to_vec();
+        if has_tenants {
+            active = with_status(client, name, some, TenantStatus::Hot).await?;
         }
-        asked += 1;
-        if client.created(name, &witness.key).await? == Some(witness.created) {
-            return Ok(Same::Yes(Proof::Witness));
+        for witness in &marks.witnesses {
+            if active.iter().any(|it| it == witness.key.tenant.as_str()) {
+                asked += 1;
+                if client.created(name, &witness.key).await? == Some(witness.created) {
+                    return Ok(Same::Yes(Proof::Witness));
+                }
+            }
         }
     }
     Ok(Same::Unknown(match asked {

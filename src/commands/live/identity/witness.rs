@@ -1,8 +1,13 @@
 //! The first witnesses of a collection: objects that identify it if its shards cannot.
 
 use super::Witness;
+use crate::commands::listing::pages::Pages;
 use crate::commands::listing::reconcile;
+use crate::commands::live::handle::{Fields, Handle};
 use crate::error::Result;
+use crate::job::Bounds;
+use crate::model::{Key, Tenant, Times};
+use crate::pipe::Budget;
 use crate::retry::Policy;
 use crate::weaviate::CollectionSource;
 
@@ -15,10 +20,53 @@ pub(crate) async fn first_witnesses(
     source: &CollectionSource,
 ) -> Result<Vec<Witness>> {
     let first = reconcile::first(policy, source, MAX_FIRST_WITNESSES).await?;
-    let readable = first.into_iter().filter(|(_, times)| times.created != 0);
-    let witness = |(key, times): (_, crate::model::Times)| Witness {
+    Ok(witnesses(first).collect())
+}
+
+/// The first objects of some of these active tenants, from all over the list. Whoever rewrites or deletes one tenant
+/// leaves the other witnesses.
+pub(crate) async fn spread_witnesses(live: &Handle, tenants: &[Tenant]) -> Result<Vec<Witness>> {
+    if tenants == [Tenant::NONE] {
+        return first_witnesses(
+            &live.policy,
+            &live.source(Fields::ListedKeys, [Tenant::NONE]),
+        )
+        .await;
+    }
+    let each = Budget::of(
+        (MAX_FIRST_WITNESSES / tenants.len().max(1)).max(1) as u32,
+        usize::MAX,
+    );
+    let (mut order, mut found) = (Vec::from_iter(0..tenants.len()), Vec::new());
+    order.sort_by_key(|at| at % tenants.len().div_ceil(MAX_FIRST_WITNESSES));
+    for at in order {
+        let source = live.source(Fields::ListedKeys, [tenants[at].clone()]);
+        match Pages::of(
+            &live.policy,
+            "read objects",
+            &source,
+            vec![Bounds::ALL_KEYS],
+            each,
+        )
+        .next()
+        .await
+        {
+            Ok(Some(page)) => found.extend(witnesses(page.times()?)),
+            Err(error) if error.kind() != live.client.role().refused() => return Err(error),
+            // The tenant was deactivated or deleted. Any other refusal is met again when the objects are read.
+            _ => {}
+        }
+        if found.len() >= MAX_FIRST_WITNESSES {
+            break;
+        }
+    }
+    Ok(found)
+}
+
+fn witnesses(objects: Vec<(Key, Times)>) -> impl Iterator<Item = Witness> {
+    let readable = objects.into_iter().filter(|(_, times)| times.created != 0);
+    readable.map(|(key, times)| Witness {
         key,
         created: times.created,
-    };
-    Ok(readable.map(witness).collect())
+    })
 }

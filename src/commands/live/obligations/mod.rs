@@ -8,7 +8,7 @@ pub(crate) mod definition;
 pub(crate) mod drain;
 mod tenants;
 
-pub(crate) use tenants::{activate, deactivate};
+pub(crate) use tenants::{activate, activated, deactivate, deactivate_own};
 
 use std::collections::BTreeSet;
 
@@ -69,7 +69,7 @@ pub(crate) async fn settle(
             drain::wait(session, folder, client).await?;
         }
         let is_met = policy
-            .run("undo temporary changes", || undo(client, &owed))
+            .run("undo temporary changes", || undo(folder, client, &owed))
             .await?;
         if let Some(note) = is_met {
             discharge(session, folder, &owed, &note)?;
@@ -128,7 +128,9 @@ async fn release(
         if released.is_empty() {
             drain::wait(session, folder, client).await?;
         }
-        let undone = policy.run("allow writes", || undo(client, owed)).await?;
+        let undone = policy
+            .run("allow writes", || undo(folder, client, owed))
+            .await?;
         released.extend(undone.map(|note| (owed, note)));
     }
     for (owed, note) in released {
@@ -280,7 +282,7 @@ fn is_change(owed: &Obligation) -> bool {
 }
 
 /// Undoes one change and describes it; `None` for obligations that are discharged elsewhere.
-async fn undo(client: &Client, owed: &Obligation) -> Result<Option<String>> {
+async fn undo(folder: &JobFolder, client: &Client, owed: &Obligation) -> Result<Option<String>> {
     match owed {
         Obligation::WokenTenants {
             collection,
@@ -293,7 +295,7 @@ async fn undo(client: &Client, owed: &Obligation) -> Result<Option<String>> {
                     "collection `{name}` and its tenants no longer exist"
                 )));
             };
-            let count = deactivate(client, &name, tenants).await?;
+            let count = tenants::deactivate_unused(folder, client, &name, tenants).await?;
             Ok(Some(format!(
                 "deactivated {} of `{name}` again",
                 counted(count as u64, "tenant")

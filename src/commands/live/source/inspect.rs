@@ -6,11 +6,12 @@ use std::sync::Arc;
 use crate::archive::tenants_hash;
 use crate::commands::listing::reconcile;
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Marks, first_witnesses};
+use crate::commands::live::identity::{Marks, spread_witnesses};
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::source::Reads;
-use crate::commands::live::source::choice::{Choice, choose};
+use crate::commands::live::source::choice::{Choice, Inactive, choose};
+use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -21,9 +22,6 @@ use crate::weaviate::{Client, Incarnation, TenantState, TenantStatus};
 
 /// A hash of the names of the selected tenants.
 const SELECTED: Note<String> = Note::named("selected tenants");
-
-/// One for each witness at the start of a job.
-const WITNESSED_TENANTS: usize = 16;
 
 /// The state of the collection before the job.
 pub(crate) struct SourceState {
@@ -40,7 +38,7 @@ pub(crate) struct SourceState {
     pub offloaded: Vec<String>,
     /// The names that `--tenant` selects, whatever their states; `None` without it.
     pub selected: Option<BTreeSet<String>>,
-    /// Some of the active tenants with objects.
+    /// The active tenants with objects.
     pub filled: Vec<Tenant>,
     /// The number of objects in active tenants.
     pub count: u64,
@@ -49,6 +47,8 @@ pub(crate) struct SourceState {
     /// The server's time, in Unix milliseconds.
     pub server_time: Option<i64>,
     pub live: Handle,
+    /// What has happened to the chosen tenants since.
+    pub presence: Arc<Presence>,
     /// What the job reads of each object.
     pub fields: Fields,
 }
@@ -61,23 +61,39 @@ impl SourceState {
         reads: Reads<'_>,
         activated: &BTreeSet<String>,
     ) -> Result<Self> {
+        SourceState::look_again(session, client, found, reads, activated, None).await
+    }
+
+    /// For a job that reads the tenants that there were `at_start`, if it knows them.
+    pub async fn look_again(
+        session: &Session,
+        client: &Arc<Client>,
+        found: &LiveCollection,
+        reads: Reads<'_>,
+        activated: &BTreeSet<String>,
+        at_start: Option<Vec<TenantState>>,
+    ) -> Result<Self> {
         let policy = session.context().policy;
         let name = reads.collection;
         let incarnation = lookup::incarnation(session, client, name, &found.definition).await?;
-        let tenants = match found.definition.has_tenants()? {
-            true => {
-                lookup::check_sees_all_tenants(session, client, name, reads.tenants).await?;
-                let mut tenants = policy.run("list tenants", || client.tenants(name)).await?;
-                for tenant in &mut tenants {
-                    // An earlier run has activated it; its original state is inactive.
-                    if tenant.status == TenantStatus::Hot && activated.contains(&tenant.name) {
-                        tenant.status = TenantStatus::Cold;
-                    }
-                }
-                tenants
+        // Before the tenants and the counts, so that these include every older object.
+        let server_time = policy
+            .run("read the server's time", || client.server_time())
+            .await?;
+        let (mut tenants, is_resumed) = (Vec::new(), at_start.is_some());
+        if found.definition.has_tenants()? {
+            lookup::check_sees_all_tenants(session, client, name, reads.tenants).await?;
+            tenants = match at_start {
+                Some(tenants) => tenants,
+                None => policy.run("list tenants", || client.tenants(name)).await?,
+            };
+        }
+        for tenant in &mut tenants {
+            // An earlier run has activated it; its original state is inactive.
+            if tenant.status == TenantStatus::Hot && activated.contains(&tenant.name) {
+                tenant.status = TenantStatus::Cold;
             }
-            false => Vec::new(),
-        };
+        }
         let Choice {
             chosen,
             to_activate,
@@ -93,43 +109,54 @@ impl SourceState {
             active.retain(|tenant| ranges.iter().any(|range| range.touches(tenant)));
         }
 
-        // Before the counts, so that these include every older object.
-        let server_time = policy
-            .run("read the server's time", || client.server_time())
-            .await?;
+        let (live, chosen) = (
+            Handle::new(session, client, name, &found.definition),
+            Vec::from_iter(chosen),
+        );
+        let presence = Presence::new(
+            &live,
+            &chosen,
+            &to_activate,
+            reads.inactive == Inactive::Activate,
+        );
+        if is_resumed {
+            policy.run("list tenants", || presence.refresh()).await?;
+        }
         let counts = policy
-            .run("count objects", || client.counts_of(name, &active))
+            .run("count objects", || presence.counted(&active))
             .await?;
         lookup::warn_of_slow_counts(session, client);
-        let filled = active.iter().zip(&counts).filter(|(_, count)| **count > 0);
-        let filled: Vec<Tenant> = filled
-            .map(|(tenant, _)| tenant.clone())
-            .take(WITNESSED_TENANTS)
-            .collect();
+        active.retain(|tenant| presence.is_active(tenant));
+        let filled = Vec::from_iter(counts.iter().filter(|it| it.1 > 0).map(|it| it.0.clone()));
         // With objects, the comparison shows whether gRPC leads to the same server.
-        if let Some(tenant) = filled.first().or(active.first()) {
-            lookup::confirm_grpc(session, client, name, tenant).await?;
-        }
+        lookup::confirm_grpc_among(
+            session,
+            client,
+            name,
+            if filled.is_empty() { &active } else { &filled },
+        )
+        .await?;
         Ok(SourceState {
             incarnation,
             tenants,
-            chosen: chosen.into_iter().collect(),
+            chosen,
             to_activate,
             skipped,
             filled,
             offloaded,
             selected,
-            count: counts.iter().sum(),
-            counts: active.into_iter().zip(counts).collect(),
+            count: counts.iter().map(|it| it.1).sum(),
+            counts,
             server_time,
-            live: Handle::new(session, client, name, &found.definition),
+            live,
+            presence,
             fields: Fields::of_objects(reads.with_vectors),
         })
     }
 
     /// The tenants that are read without activation.
     pub fn active(&self) -> impl Iterator<Item = &Tenant> {
-        let is_active = |tenant: &&Tenant| !self.to_activate.contains(*tenant);
+        let is_active = |tenant: &&Tenant| self.presence.is_active(tenant);
         self.chosen.iter().filter(is_active)
     }
 
@@ -154,9 +181,8 @@ impl SourceState {
     /// What identifies the collection from now on.
     pub async fn marks(&self) -> Result<Marks> {
         let mut marks = Marks::of_shards(self.incarnation.shards.clone());
-        if marks.need_witnesses() && !self.filled.is_empty() {
-            let source = self.live.source(Fields::Properties, self.filled.clone());
-            marks.add(first_witnesses(&self.live.policy, &source).await?);
+        if marks.need_witnesses() {
+            marks.add(spread_witnesses(&self.live, &self.filled).await?);
         }
         Ok(marks)
     }

@@ -1,8 +1,7 @@
-//! Reads inactive tenants: activates a few at a time, reads them, and deactivates them again.
+//! Reads the tenants of a collection in order: activates inactive ones a few at a time, and passes over deleted ones.
 //!
-//! Tenants are recorded before they are activated, so that a later run can deactivate them. The activated tenants of a
-//! lane form a window; windows follow each other in the order of the tenants, and the lane's cursor shows which one is
-//! open. A lane with inactive tenants is not split.
+//! A lane is read in parts. A part ends before the next tenant that cannot be read as it is, or with the window of
+//! tenants that were activated for it. A lane with inactive tenants is not split.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -11,19 +10,27 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::Guard;
-use crate::commands::live::obligations;
+use crate::commands::live::tenants::presence::{Obstacle, Presence};
+use crate::commands::live::tenants::window::Window;
 use crate::error::Result;
-use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Member, Receipt};
-use crate::journal::{JobFolder, Note, Obligation};
+use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Receipt};
+use crate::journal::{Flag, JobFolder, Note};
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Source};
+use crate::sync::Mutex;
 use crate::weaviate::CollectionSource;
 
 /// The maximum number of inactive tenants that are activated at the same time.
 pub(crate) const WINDOW: usize = 8;
 
+/// A list of this number of tenants costs the server less than a page.
+const LISTED_PER_PAGE: u64 = 500;
+
 /// In the job's state: the number of activated tenants whose count differs from the number of objects read.
 pub(crate) const UNCOUNTED: Note<u64> = Note::named("uncounted tenants");
+
+/// In the job's state: a tenant was left out of which a part may have been read.
+pub(crate) const CUT_SHORT: Flag = Flag::named("tenant cut short");
 
 /// Inactive tenants that may be activated while they are read, and the job that deactivates them.
 pub(crate) struct TenantsToActivate {
@@ -31,19 +38,14 @@ pub(crate) struct TenantsToActivate {
     pub folder: Arc<JobFolder>,
 }
 
-/// The tenants of a lane that are currently activated.
-struct Window {
-    member: Member,
-    owed: Obligation,
-    tenants: Vec<String>,
-    /// False once their deactivation was requested. Even if the request failed, they may be inactive.
-    is_active: bool,
-    /// True once no replica of its tenants is seen to be stale. They are repaired only while they are active.
-    is_checked: bool,
-    /// True until a page of the window was read.
-    is_unseen: bool,
-    /// The last key of the window; `None` means the end of the lane.
-    end: Option<Key>,
+/// What happens at a tenant that was deactivated and may not be activated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IfUnreadable {
+    Fail,
+    /// Pass over it, and record [`CUT_SHORT`] where that applies.
+    LeaveOut,
+    /// Pass over it; for a pass that only checks what was read.
+    Ignore,
 }
 
 /// A source that reads a collection.
@@ -65,21 +67,43 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     source: S,
     live: Handle,
     folder: Arc<JobFolder>,
-    /// All tenants to read, in order; true for those that must be activated.
-    tenants: BTreeMap<Tenant, bool>,
+    /// All tenants to read, sorted.
+    tenants: Vec<Tenant>,
+    presence: Arc<Presence>,
+    /// False if a tenant that others delete or deactivate is an error.
+    is_following: bool,
+    if_unreadable: IfUnreadable,
+    /// The number of pages so far, if the states of the tenants must be requested between them.
+    pages: Option<AtomicU64>,
     windows: tokio::sync::Mutex<HashMap<LaneId, Window>>,
     /// Checks the identity of the collection before each page, and collects witnesses.
     guard: Option<Arc<Guard>>,
-    /// False if the objects of activated tenants are not counted.
+    /// False if it reads only some objects of its tenants, so that they are not counted.
     is_counting: bool,
-    /// The number of objects read in each activated tenant.
-    read: crate::sync::Mutex<HashMap<Tenant, u64>>,
-    /// The number of objects in the other tenants that were read and are not selected.
+    numbers: Mutex<Numbers>,
+    /// The number of objects in active tenants that were read and are not selected.
     unselected: Arc<AtomicU64>,
 }
 
+#[derive(Default)]
+struct Numbers {
+    /// The objects that were read in each tenant, and in all.
+    read: HashMap<Tenant, u64>,
+    total: u64,
+    /// The count of each activated tenant after it was read.
+    counted: BTreeMap<Tenant, u64>,
+}
+
+/// The part of a lane that can be read now.
+struct Part {
+    lane: Lane,
+    cursor: Cursor,
+    /// Its last key, if more of the lane follows.
+    end: Option<Key>,
+}
+
 impl<S: OfCollection> ActivatingSource<S> {
-    /// Reads `tenants` and activates those in `asleep` for it.
+    /// Reads `tenants`, and activates those in `to_activate` for it.
     pub fn new(
         source: S,
         live: &Handle,
@@ -87,49 +111,46 @@ impl<S: OfCollection> ActivatingSource<S> {
         tenants: &[Tenant],
         to_activate: &BTreeSet<Tenant>,
     ) -> Self {
-        let with_need = |tenant: &Tenant| (tenant.clone(), to_activate.contains(tenant));
+        let mut tenants = tenants.to_vec();
+        tenants.sort();
         ActivatingSource {
             source,
             live: live.clone(),
             folder: folder.clone(),
-            tenants: tenants.iter().map(with_need).collect(),
+            tenants,
+            // It follows no tenant.
+            presence: Presence::new(live, &[], to_activate, false),
+            is_following: false,
+            if_unreadable: IfUnreadable::Fail,
+            pages: None,
             windows: tokio::sync::Mutex::default(),
             guard: None,
             is_counting: true,
-            read: crate::sync::Mutex::default(),
+            numbers: Mutex::default(),
             unselected: Arc::default(),
+        }
+    }
+
+    /// Follows what applications do to the tenants.
+    pub fn following(self, presence: &Arc<Presence>) -> Self {
+        ActivatingSource {
+            presence: presence.clone(),
+            is_following: true,
+            pages: presence.is_activated_by_reads().then(AtomicU64::default),
+            ..self
+        }
+    }
+
+    pub fn if_unreadable(self, if_unreadable: IfUnreadable) -> Self {
+        ActivatingSource {
+            if_unreadable,
+            ..self
         }
     }
 
     /// Counts the objects that are read and not selected, except in tenants that it activates.
     pub fn counting_unselected(self, unselected: Arc<AtomicU64>) -> Self {
         ActivatingSource { unselected, ..self }
-    }
-
-    /// Counts the objects of a page that is returned.
-    fn count_page(&self, page: &Page) {
-        let all = page.keys.iter().chain(&page.unselected);
-        all.for_each(|key| self.add(&key.tenant, 1));
-        let unselected = self.unselected_in(page);
-        self.unselected.fetch_add(unselected, Ordering::Relaxed);
-    }
-
-    /// Reverts [`ActivatingSource::count_page`].
-    fn take_back(&self, page: &Page) {
-        let mut read = self.read.lock();
-        for key in page.keys.iter().chain(&page.unselected) {
-            if let Some(count) = read.get_mut(&key.tenant) {
-                *count = count.saturating_sub(1);
-            }
-        }
-        let unselected = self.unselected_in(page);
-        self.unselected.fetch_sub(unselected, Ordering::Relaxed);
-    }
-
-    /// The objects that are not selected, except in tenants that are activated.
-    fn unselected_in(&self, page: &Page) -> u64 {
-        let is_other = |key: &&Key| self.tenants.get(&key.tenant) != Some(&true);
-        page.unselected.iter().filter(is_other).count() as u64
     }
 
     /// Checks with `guard` that it is still the same collection.
@@ -145,28 +166,6 @@ impl<S: OfCollection> ActivatingSource<S> {
         }
     }
 
-    async fn recognise(&self) -> Result<()> {
-        match &self.guard {
-            Some(guard) => guard.check_if_stale().await,
-            None => Ok(()),
-        }
-    }
-
-    /// Passes a page to the guard for witnesses. After a failure the identity must be checked again.
-    async fn tell(&self, fetched: &Result<Page>, is_woken: bool) -> Result<()> {
-        match (&self.guard, fetched) {
-            (Some(guard), Ok(page)) if is_woken => {
-                Box::pin(guard.saw_activated(&self.source.as_stored(page))).await
-            }
-            (Some(guard), Ok(page)) => guard.saw(&self.source.as_stored(page)),
-            (Some(guard), Err(_)) => {
-                guard.distrust();
-                Ok(())
-            }
-            (None, _) => Ok(()),
-        }
-    }
-
     /// Adds the objects that earlier runs have read.
     pub fn count_read(&self, receipts: &[&Receipt]) {
         for tally in receipts.iter().flat_map(|receipt| &receipt.tenants) {
@@ -174,177 +173,341 @@ impl<S: OfCollection> ActivatingSource<S> {
         }
     }
 
+    /// The number of objects that were read in a tenant, selected or not.
+    pub fn read_of(&self, tenant: &Tenant) -> u64 {
+        self.numbers.lock().read.get(tenant).copied().unwrap_or(0)
+    }
+
+    /// The count of each activated tenant after it was read.
+    pub fn counts_of_activated(&self) -> BTreeMap<Tenant, u64> {
+        self.numbers.lock().counted.clone()
+    }
+
     fn add(&self, tenant: &Tenant, count: u64) {
-        if self.tenants.get(tenant) == Some(&true) {
-            let mut read = self.read.lock();
-            *read.entry(tenant.clone()).or_default() += count;
+        let mut numbers = self.numbers.lock();
+        *numbers.read.entry(tenant.clone()).or_default() += count;
+        numbers.total += count;
+    }
+
+    fn count_page(&self, page: &Page) {
+        sizes(page).for_each(|(tenant, count)| self.add(tenant, count));
+        let unselected = runs(&page.unselected).filter(|it| self.presence.is_active(it.0));
+        self.unselected
+            .fetch_add(unselected.map(|it| it.1).sum(), Ordering::Relaxed);
+    }
+
+    /// The tenants of the lane that are not read to their end.
+    fn ahead(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
+        let is_read = |it: &Tenant| from.is_some_and(|from| end_of(it) <= *from);
+        let rest = &self.tenants[self.tenants.partition_point(is_read)..];
+        &rest[..rest.partition_point(|it| until.is_none_or(|until| *it <= until.tenant))]
+    }
+
+    fn passes_over(&self, obstacle: Obstacle) -> bool {
+        match obstacle {
+            Obstacle::Inactive => false,
+            Obstacle::Unreadable(_) => self.if_unreadable != IfUnreadable::Fail,
+            Obstacle::Deleted => true,
         }
     }
 
-    fn read_of(&self, tenant: &Tenant) -> u64 {
-        let read = self.read.lock();
-        read.get(tenant).copied().unwrap_or(0)
+    fn is_inactive(&self, tenant: &Tenant) -> bool {
+        self.presence.obstacle(tenant) == Some(Obstacle::Inactive)
     }
 
-    fn activates_any(&self) -> bool {
-        self.tenants.values().any(|must_activate| *must_activate)
+    /// The next inactive tenants. Where applications use them, no more than about one page reaches: nobody can tell that
+    /// an application has activated a tenant while the job keeps it active.
+    fn next_window(&self, ahead: &[Tenant], page: u32) -> Vec<Tenant> {
+        let reach = if self.is_following {
+            let numbers = self.numbers.lock();
+            (u64::from(page) * numbers.read.len() as u64 / numbers.total.max(1)).max(1) as usize
+        } else {
+            usize::MAX
+        };
+        let reached = ahead
+            .iter()
+            .take(reach)
+            .take_while(|it| !self.presence.is_absent(it));
+        reached
+            .filter(|it| self.is_inactive(it))
+            .take(WINDOW)
+            .cloned()
+            .collect()
     }
 
-    /// The inactive tenants after the cursor that are activated together, and the last key of their window.
-    fn window_at(&self, lane: &Lane, cursor: &Cursor) -> (Vec<String>, Option<Key>) {
+    /// Finds the next part of a lane, and activates its tenants. `page` is the number of objects in a page.
+    async fn open(&self, lane: &Lane, cursor: &Cursor, page: u32) -> Result<Part> {
+        let mut part = Part {
+            lane: lane.clone(),
+            cursor: cursor.clone(),
+            end: None,
+        };
         let (from, until) = match (&lane.bounds, cursor) {
             (Bounds::Keys { until, .. }, Cursor::After(key)) => (Some(key), until.as_ref()),
             (Bounds::Keys { after, until }, _) => (after.as_ref(), until.as_ref()),
-            _ => (None, None),
+            _ => return Ok(part),
         };
-        let is_ahead = |tenant: &Tenant| {
-            from.is_none_or(|from| {
-                *tenant > from.tenant || *tenant == from.tenant && from.id != ObjectId::MAX
-            }) && until.is_none_or(|until| *tenant <= until.tenant)
-        };
-        let (mut to_activate, mut last) = (Vec::new(), None);
-        for (tenant, must_activate) in self.tenants.iter().filter(|(tenant, _)| is_ahead(tenant)) {
-            if *must_activate && to_activate.len() == WINDOW {
-                return (to_activate, last);
+        let mut ahead = self.ahead(from, until);
+        while let [first, rest @ ..] = ahead
+            && let Some(obstacle) = self.presence.obstacle(first)
+            && self.passes_over(obstacle)
+        {
+            let is_inside = |key: &Key| key.tenant == *first && key.id != ObjectId::MAX;
+            let is_cut =
+                !self.is_counting || from.is_some_and(is_inside) || until.is_some_and(is_inside);
+            if is_cut
+                && obstacle != Obstacle::Deleted
+                && self.if_unreadable == IfUnreadable::LeaveOut
+            {
+                self.folder.update_state(|state| CUT_SHORT.set(state))?;
             }
-            if *must_activate {
-                to_activate.push(tenant.to_string());
-            }
-            last = Some(Key {
-                tenant: tenant.clone(),
-                id: ObjectId::MAX,
-            });
+            (part.cursor, ahead) = (Cursor::After(end_of(first)), rest);
         }
-        (to_activate, None)
+        let Some(first) = ahead.first() else {
+            return Ok(part);
+        };
+        let fits = |open: &[Tenant]| {
+            open.contains(first) || !self.is_inactive(first) && open.last() > Some(first)
+        };
+        let next = || {
+            if self.is_inactive(first) {
+                self.next_window(ahead, page)
+            } else {
+                Vec::new()
+            }
+        };
+        let open = Box::pin(self.keep_open(lane, fits, next)).await?;
+        let is_in_the_way = |tenant: &Tenant, obstacle| {
+            let is_closed = obstacle == Obstacle::Inactive && !open.contains(tenant);
+            (is_closed || self.passes_over(obstacle))
+                && tenant > first
+                && self.tenants.binary_search(tenant).is_ok()
+        };
+        let stop = self.presence.next_obstacle(first, is_in_the_way);
+        let is_within = |it: &Tenant| {
+            stop.as_ref().is_none_or(|stop| it < stop) && open.last().is_none_or(|last| it <= last)
+        };
+        if let ([.., last], [_, ..]) = ahead.split_at(ahead.partition_point(is_within))
+            && let Bounds::Keys { until, .. } = &mut part.lane.bounds
+        {
+            part.end = Some(end_of(last));
+            until.clone_from(&part.end);
+        }
+        Ok(part)
     }
 
-    /// Activates the tenants at the cursor, if they are not yet active. Returns the last key of their window.
-    async fn open(&self, lane: &Lane, cursor: &Cursor) -> Result<Option<Key>> {
+    /// Keeps the window of the lane if it `fits`, and otherwise replaces it by the `next` one. Returns its tenants.
+    async fn keep_open(
+        &self,
+        lane: &Lane,
+        fits: impl FnOnce(&[Tenant]) -> bool,
+        next: impl FnOnce() -> Vec<Tenant>,
+    ) -> Result<Vec<Tenant>> {
+        let is_whole = |it: &Window| !it.tenants.iter().any(|it| self.presence.is_absent(it));
+        let is_kept = self
+            .windows
+            .lock()
+            .await
+            .get(&lane.id)
+            .is_some_and(|it| is_whole(it) && fits(&it.tenants));
+        if !is_kept {
+            self.close(lane, None).await?;
+            let tenants = next();
+            if !tenants.is_empty() {
+                self.windows
+                    .lock()
+                    .await
+                    .insert(lane.id, Window::of(tenants));
+            }
+        }
         let mut windows = self.windows.lock().await;
-        if let Some(window) = windows.get_mut(&lane.id) {
-            let is_inside = match (cursor, &window.end) {
-                (Cursor::After(key), Some(end)) => key < end,
-                _ => true,
-            };
-            if is_inside {
-                if !window.is_active {
-                    self.activate(&window.tenants).await?;
-                    window.is_active = true;
-                }
-                self.check_replicas(window).await?;
-                return Ok(window.end.clone());
-            }
-            self.close(window).await?;
-            windows.remove(&lane.id);
-        }
-        let (tenants, end) = self.window_at(lane, cursor);
-        let window = Window {
-            member: lane.member,
-            owed: self.activate(&tenants).await?,
-            tenants,
-            is_active: true,
-            is_checked: false,
-            is_unseen: true,
-            end: end.clone(),
+        let Some(window) = windows.get_mut(&lane.id) else {
+            return Ok(Vec::new());
         };
-        let window = windows.entry(lane.id).insert_entry(window).into_mut();
-        self.check_replicas(window).await?;
-        Ok(end)
+        window.open(&self.live, &self.folder).await?;
+        Ok(window.tenants.clone())
     }
 
-    async fn check_replicas(&self, window: &mut Window) -> Result<()> {
-        if !window.is_checked {
-            let tenants = window.tenants.iter().map(|name| Tenant::named(name));
-            Box::pin(self.keys_of(tenants.collect()).check_replica()).await?;
-            window.is_checked = true;
+    /// Counts the objects in the window of the lane and deactivates its tenants. `last` is not yet counted as read.
+    async fn close(&self, lane: &Lane, last: Option<&Page>) -> Result<()> {
+        let mut windows = self.windows.lock().await;
+        let Some(window) = windows.get_mut(&lane.id) else {
+            return Ok(());
+        };
+        window.tenants.iter().for_each(|tenant| self.add(tenant, 0));
+        if self.is_counting && window.is_active {
+            let mut tenants = window.tenants.clone();
+            tenants.retain(|it| lane.bounds.touches(it) && !self.presence.is_absent(it));
+            Box::pin(self.count(lane, &tenants, last)).await?;
         }
+        Box::pin(window.close(&self.live, &self.folder)).await?;
+        windows.remove(&lane.id);
         Ok(())
     }
 
-    fn keys_of(&self, tenants: Vec<Tenant>) -> CollectionSource {
-        self.live.source(Fields::ListedKeys, tenants)
-    }
-
-    async fn activate(&self, tenants: &[String]) -> Result<Obligation> {
-        obligations::activate(&self.folder, &self.live.client, &self.live.name, tenants).await
-    }
-
-    /// Counts the objects in the window and deactivates its tenants.
-    async fn close(&self, window: &mut Window) -> Result<()> {
-        if window.is_active && self.is_counting {
-            self.count(window.member, &window.tenants).await?;
-        }
-        window.is_active = false;
-        obligations::deactivate(&self.live.client, &self.live.name, &window.tenants).await?;
-        self.folder.discharge(&window.owed)
-    }
-
     /// Compares the number of objects in the tenants with the number that was read.
-    async fn count(&self, member: Member, tenants: &[String]) -> Result<()> {
-        let tenants: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
-        let counts = self
-            .live
-            .client
-            .counts_of(&self.live.name, &tenants)
-            .await?;
+    async fn count(&self, lane: &Lane, tenants: &[Tenant], last: Option<&Page>) -> Result<()> {
+        let Handle { client, name, .. } = &self.live;
         let mut uncounted = 0;
-        for (tenant, count) in tenants.iter().zip(counts) {
-            uncounted += u64::from(!self.has_read_all(tenant, count).await?);
+        for (tenant, count) in tenants.iter().zip(client.counts_of(name, tenants).await?) {
+            let in_last: u64 = last
+                .into_iter()
+                .flat_map(sizes)
+                .filter(|it| it.0 == tenant)
+                .map(|it| it.1)
+                .sum();
+            self.numbers.lock().counted.insert(tenant.clone(), count);
+            uncounted += u64::from(
+                !self
+                    .has_read_all(tenant, self.read_of(tenant) + in_last, count)
+                    .await?,
+            );
         }
         if uncounted > 0 {
             let why = "an activated tenant has another count than the objects that it lists";
-            self.live
-                .client
-                .note_lacking(&self.live.name, why.to_owned());
-            let note = UNCOUNTED.of_member(member);
+            client.note_lacking(name, why.to_owned());
+            let note = UNCOUNTED.of_member(lane.member);
             let before = note.of(&self.folder.state()?)?.unwrap_or(0);
-            self.folder.update_state(|state| {
-                note.set(state, &(before + uncounted));
-            })?;
+            self.folder
+                .update_state(|state| note.set(state, &(before + uncounted)))?;
         }
         Ok(())
     }
 
     /// Replicas count the objects whose deletion they have missed, some for ever. So if the count differs, a listing of
     /// each node decides, where there is one.
-    async fn has_read_all(&self, tenant: &Tenant, count: u64) -> Result<bool> {
-        let (client, name, read) = (&self.live.client, &self.live.name, self.read_of(tenant));
+    async fn has_read_all(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
+        let Handle { client, name, .. } = &self.live;
         if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
             return Ok(count == read);
         }
-        let listed = Box::pin(self.keys_of(vec![tenant.clone()]).count_by_listing(tenant)).await?;
+        let keys = self.live.source(Fields::ListedKeys, [tenant.clone()]);
+        let listed = Box::pin(keys.count_by_listing(tenant)).await?;
         Ok(listed == Some(read) && !client.evidence(name).misses_a_node(read, count))
     }
 
-    /// True for the first page of tenants that were just activated.
-    async fn is_first_sight(&self, lane: &Lane, fetched: &Result<Page>) -> bool {
-        let mut windows = self.windows.lock().await;
-        let is_filled = fetched.as_ref().is_ok_and(|page| !page.keys.is_empty());
-        match windows.get_mut(&lane.id).filter(|_| is_filled) {
-            Some(window) => std::mem::take(&mut window.is_unseen),
-            None => false,
-        }
+    /// Reads from the same collection as before. After a failure, its identity and the window are checked again.
+    async fn read<T, F: Future<Output = Result<T>>>(
+        &self,
+        lane: &Lane,
+        read: impl Fn() -> F,
+    ) -> Result<T> {
+        let read = &read;
+        let once = || async move {
+            if let Some(guard) = &self.guard {
+                Box::pin(guard.check_if_stale()).await?;
+            }
+            let outcome = Box::pin(read()).await;
+            if outcome.is_err() {
+                self.guard.iter().for_each(|guard| guard.distrust());
+                self.windows
+                    .lock()
+                    .await
+                    .entry(lane.id)
+                    .and_modify(|it| it.is_active = false);
+            }
+            outcome
+        };
+        self.presence.despite_changes(once).await
     }
 
-    async fn close_lane(&self, lane: LaneId) -> Result<()> {
-        let mut windows = self.windows.lock().await;
-        if let Some(window) = windows.get_mut(&lane) {
-            self.close(window).await?;
-            windows.remove(&lane);
+    async fn fetch_part(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
+        let every = 1 + self.tenants.len() as u64 / LISTED_PER_PAGE;
+        if let Some(pages) = &self.pages
+            && pages.fetch_add(1, Ordering::Relaxed).is_multiple_of(every)
+        {
+            self.presence.refresh().await?;
         }
-        Ok(())
+        let part = self.open(lane, cursor, budget.objects).await?;
+        let page = self.source.fetch(&part.lane, &part.cursor, budget).await?;
+        if let Some(guard) = self.guard.as_ref().filter(|_| !page.keys.is_empty()) {
+            let is_first = |window: &mut Window| std::mem::take(&mut window.is_unseen);
+            if self
+                .windows
+                .lock()
+                .await
+                .get_mut(&lane.id)
+                .is_some_and(is_first)
+            {
+                Box::pin(guard.saw_activated(&self.source.as_stored(&page))).await?;
+            } else {
+                guard.saw(&self.source.as_stored(&page))?;
+            }
+        }
+        self.finish(part, page).await
+    }
+
+    /// Turns the page of a part into one of its lane. Deactivates first: after an error the page is requested again.
+    async fn finish(&self, part: Part, mut page: Page) -> Result<Page> {
+        if page.is_last {
+            self.close(&part.lane, Some(&page)).await?;
+            if let Some(end) = part.end {
+                (page.is_last, page.end) = (false, Cursor::After(end));
+            } else if let (
+                Bounds::Keys {
+                    until: Some(until), ..
+                },
+                Cursor::After(end),
+            ) = (part.lane.bounds, &mut page.end)
+            {
+                // The lane may end inside a tenant that was passed over.
+                *end = until.min(end.clone());
+            }
+        }
+        self.count_page(&page);
+        Ok(page)
+    }
+
+    async fn read_again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
+        let keys = Vec::from_iter(
+            keys.iter()
+                .filter(|it| !self.presence.is_deleted(&it.tenant))
+                .cloned(),
+        );
+        let mut inactive = BTreeSet::from_iter(runs(&keys).map(|it| it.0.clone()));
+        inactive.retain(|it| self.is_inactive(it));
+        let inactive = Vec::from_iter(inactive);
+        self.keep_open(lane, |open| open == inactive, || inactive.clone())
+            .await?;
+        let page = self.source.again(lane, intent, &keys).await?;
+        runs(&page.keys).for_each(|(tenant, count)| self.add(tenant, count));
+        Ok(page)
+    }
+
+    async fn skip_in_part(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        reason: &str,
+    ) -> Result<Option<Page>> {
+        let part = self.open(lane, cursor, 1).await?;
+        match self
+            .source
+            .skip_unreadable(&part.lane, &part.cursor, reason)
+            .await?
+        {
+            Some(page) => self.finish(part, page).await.map(Some),
+            None => Ok(None),
+        }
     }
 }
 
-/// The part of the lane whose tenants are activated.
-fn up_to(lane: &Lane, end: &Option<Key>) -> Lane {
-    let mut part = lane.clone();
-    if let (Bounds::Keys { until, .. }, Some(end)) = (&mut part.bounds, end)
-        && until.as_ref().is_none_or(|until| end < until)
-    {
-        *until = Some(end.clone());
-    }
-    part
+fn end_of(tenant: &Tenant) -> Key {
+    Key::of(ObjectId::MAX).in_tenant(tenant)
+}
+
+/// The length of each run of keys with the same tenant.
+fn runs(keys: &[Key]) -> impl Iterator<Item = (&Tenant, u64)> {
+    let runs = keys.chunk_by(|one, two| one.tenant == two.tenant);
+    runs.map(|run| (&run[0].tenant, run.len() as u64))
+}
+
+/// The same for all objects that a page has met.
+fn sizes(page: &Page) -> impl Iterator<Item = (&Tenant, u64)> {
+    let unreadable = page.unreadable.iter().map(|it| (&it.key.tenant, 1));
+    runs(&page.keys)
+        .chain(runs(&page.unselected))
+        .chain(unreadable)
 }
 
 impl<S: OfCollection> Source for ActivatingSource<S> {
@@ -355,49 +518,23 @@ impl<S: OfCollection> Source for ActivatingSource<S> {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        self.recognise().await?;
-        if !self.activates_any() {
-            let fetched = self.source.fetch(lane, cursor, budget).await;
-            self.tell(&fetched, false).await?;
-            return fetched.inspect(|page| self.count_page(page));
-        }
-        let end = self.open(lane, cursor).await?;
-        let part = up_to(lane, &end);
-        let fetched = self.source.fetch(&part, cursor, budget).await;
-        let is_woken = self.is_first_sight(lane, &fetched).await;
-        self.tell(&fetched, is_woken).await?;
-        let mut page = fetched?;
-        self.count_page(&page);
-        if !page.is_last {
-            return Ok(page);
-        }
-        // Counts and deactivates before it returns the page: after an error the page is requested again.
-        let closed = self.close_lane(lane.id).await;
-        if closed.is_err() {
-            self.take_back(&page);
-            closed?;
-        }
-        if part.bounds != lane.bounds {
-            page.is_last = false;
-            page.end = end.map_or(page.end, Cursor::After);
-        }
-        Ok(page)
+        self.read(lane, || self.fetch_part(lane, cursor, budget))
+            .await
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
-        self.recognise().await?;
-        if self.activates_any() {
-            self.open(lane, &lane.cursor).await?;
-        }
-        let page = self.source.again(lane, intent, keys).await?;
-        page.keys.iter().for_each(|key| self.add(&key.tenant, 1));
-        Ok(page)
+        self.read(lane, || self.read_again(lane, intent, keys))
+            .await
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
-        match self.activates_any() {
-            true => Ok(None),
-            false => self.source.split_point(lane, page).await,
+        if self.presence.activates_any() {
+            return Ok(None);
+        }
+        match self.source.split_point(lane, page).await {
+            // The next page finds out why.
+            Err(error) if self.presence.is_refusal(&error) => Ok(None),
+            point => point,
         }
     }
 
@@ -407,18 +544,7 @@ impl<S: OfCollection> Source for ActivatingSource<S> {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        if !self.activates_any() {
-            return self.source.skip_unreadable(lane, cursor, reason).await;
-        }
-        let end = self.open(lane, cursor).await?;
-        let part = up_to(lane, &end);
-        let passed = self.source.skip_unreadable(&part, cursor, reason).await?;
-        Ok(passed.map(|mut page| {
-            let unreadable = page.unreadable.iter();
-            unreadable.for_each(|reject| self.add(&reject.key.tenant, 1));
-            // If the window has no more objects, the next one follows.
-            page.is_last = page.is_last && part.bounds == lane.bounds;
-            page
-        }))
+        self.read(lane, || self.skip_in_part(lane, cursor, reason))
+            .await
     }
 }

@@ -2,5 +2,7 @@
 
 pub(crate) mod activation;
 pub(crate) mod inactive;
+pub(crate) mod presence;
 pub(crate) mod record;
 pub(crate) mod sink;
+mod window;

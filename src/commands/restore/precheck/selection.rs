@@ -153,9 +153,9 @@ impl Precheck<'_> {
                 some_of(&offloaded)
             ));
         }
-        let skipped = &self.archive.header().options.skipped_tenants;
+        let skipped = self.archive.skipped_tenants();
         let skipped: Vec<&str> = skipped
-            .iter()
+            .into_iter()
             .map(String::as_str)
             .filter(|name| !offloaded.contains(name))
             .collect();

@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crate::archive::Archive;
+use crate::archive::{Archive, SKIPPED};
 use crate::commands::compare::diff::end::{Holds, Live, Seen};
-use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::Marks;
-use crate::commands::live::identity::first_witnesses;
+use crate::commands::live::identity::spread_witnesses;
 use crate::commands::live::lookup;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
@@ -46,14 +46,11 @@ pub(super) async fn look_live(
         Err(error) => return Err(error),
     };
     let (active, inactive) = by_activity(states.as_deref());
-    if let Some(tenant) = active.first() {
-        lookup::confirm_grpc(session, &client, name, tenant).await?;
-    }
+    lookup::confirm_grpc_among(session, &client, name, &active).await?;
     let handle = Handle::new(session, &client, name, &found.definition);
     let mut marks = Marks::of_shards(now.shards);
-    if marks.need_witnesses() && !active.is_empty() {
-        let source = handle.source(Fields::Properties, active.clone());
-        marks.add(first_witnesses(&policy, &source).await?);
+    if marks.need_witnesses() {
+        marks.add(spread_witnesses(&handle, &active).await?);
     }
     Ok(Seen {
         title: format!("`{name}` at {}", client.address()),
@@ -71,6 +68,7 @@ pub(super) async fn look_live(
             tenants: active,
             inactive,
             to_activate: None,
+            presence: None,
             tenant_for_all: None,
             handle,
             counted: OnceLock::new(),
@@ -119,6 +117,7 @@ pub(super) fn look_archived(archive: Archive) -> Seen {
         // Versions of the server use different words for the same state, so their meaning is compared.
         let status: Option<TenantStatus> =
             serde_json::from_value(tenant.status.clone().into()).ok();
+        let status = status.or((tenant.status == SKIPPED).then_some(TenantStatus::Cold));
         let status = status.map_or_else(|| tenant.status.clone(), spelled);
         (tenant.name.clone(), status)
     };

@@ -22,13 +22,17 @@ use crate::commands::live::assurance::{ReplicaCheck, warn_of_unproven};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Doubt, Marks, Same, ask};
 use crate::commands::live::lookup;
-use crate::commands::live::tenants::activation::{ActivatingSource, TenantsToActivate};
+use crate::commands::live::tenants::activation::{
+    ActivatingSource, IfUnreadable, TenantsToActivate,
+};
+use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Bounds, Tuning};
+use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Tenant};
-use crate::pipe::{Budget, Selection, Source as _};
+use crate::pipe::{Budget, Selection, Source};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Connection, Consistency, Replicas, Role};
 pub(super) use scope::Scope;
@@ -88,6 +92,8 @@ struct Live {
     inactive: Vec<String>,
     /// Inactive tenants that are activated to be read; they are not in `inactive`.
     to_activate: Option<TenantsToActivate>,
+    /// Set if the comparison follows what applications do to the `tenants`, which then need not be active.
+    presence: Option<Arc<Presence>>,
     /// The tenant in which the objects of a collection without tenants appear.
     tenant_for_all: Option<Tenant>,
     handle: Handle,
@@ -163,13 +169,11 @@ impl Seen {
             return None;
         };
         let tenants = in_scope(&live.tenants, scope).collect();
-        Some(ReplicaCheck::new(
-            session,
-            policy,
-            &live.client,
-            &live.name,
-            tenants,
-        ))
+        let check = ReplicaCheck::new(session, policy, &live.client, &live.name, tenants);
+        Some(match &live.presence {
+            Some(presence) => check.following(presence),
+            None => check,
+        })
     }
 
     /// Adds to the result that the read of a live end is not proven. It is incomplete if a proof was demanded.
@@ -209,6 +213,24 @@ impl Seen {
         }
     }
 
+    /// Reads the tenants of a job as they are at each moment, and new ones that are active. The caller must identify the
+    /// collection afterwards, and say which tenants were absent.
+    pub fn follow(&mut self, presence: &Arc<Presence>, folder: &Arc<JobFolder>) {
+        if let Holds::Live(live) = &mut self.holds
+            && live.tenants != [Tenant::NONE]
+        {
+            presence.include(&live.tenants);
+            (live.tenants, live.inactive) = (presence.tenants(), Vec::new());
+            live.to_activate = Some(TenantsToActivate {
+                tenants: BTreeSet::new(),
+                folder: folder.clone(),
+            });
+            (live.presence, live.marks) = (Some(presence.clone()), Marks::default());
+            // A tenant that the key no longer sees is an error when it is read.
+            self.hides_tenants = false;
+        }
+    }
+
     /// Shows the objects of a live collection without tenants in this tenant.
     pub fn show_in(&mut self, tenant: Tenant) {
         if let Holds::Live(live) = &mut self.holds {
@@ -237,7 +259,7 @@ impl Seen {
         let spans = match (&self.holds, &other.holds) {
             (Holds::Archived(archive), Holds::Live(live))
             | (Holds::Live(live), Holds::Archived(archive))
-                if live.to_activate.is_none() && live.tenant_for_all.is_none() =>
+                if !live.activates_any() && live.tenant_for_all.is_none() =>
             {
                 spans_in_order(archive)
             }
@@ -310,6 +332,12 @@ impl Seen {
 }
 
 impl Live {
+    fn activates_any(&self) -> bool {
+        self.presence
+            .as_ref()
+            .map_or(self.to_activate.is_some(), |it| it.activates_any())
+    }
+
     async fn feeds(
         &self,
         scope: &Scope,
@@ -328,33 +356,56 @@ impl Live {
         let fields = Fields::of_objects(!scope.selection.without_vectors);
         let source = self.handle.source(fields, all.clone()).counted(counts);
         let source = source.shown_in(self.tenant_for_all.clone()).only(selection);
-        let Some(to_activate) = self.to_activate.as_ref().filter(|_| !inactive.is_empty()) else {
-            let source = Arc::new(source);
-            if ranges.len() == 1 && of_tenants.len() > 1 {
-                let pages = |lanes| self.handle.pages(source.clone(), lanes, SMALLER_PAGE);
-                return Ok(vec![Feed::Tenants(ParallelPages::of(of_tenants, pages))]);
-            }
-            let most = if ranges.len() == 1 {
-                PAGE
-            } else {
-                SMALLER_PAGE
-            };
-            let feed = |(range, number): (&Bounds, _)| {
-                let pages = self.handle.pages(source.clone(), vec![range.clone()], most);
-                Feed::Live(pages.one_of(ranges.len(), number))
-            };
-            return Ok(ranges.iter().zip(0..).map(feed).collect());
+        let Some(TenantsToActivate { folder, .. }) = &self.to_activate else {
+            return Ok(self.feeds_of(source, ranges, of_tenants, Feed::Live));
         };
+        let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive);
+        if let Some(presence) = &self.presence {
+            source = source
+                .following(presence)
+                .if_unreadable(IfUnreadable::Ignore);
+        }
+        let of_tenants = if self.activates_any() {
+            Vec::new()
+        } else {
+            of_tenants
+        };
+        Ok(self.feeds_of(source, ranges, of_tenants, Feed::Activated))
+    }
 
-        let source =
-            ActivatingSource::new(source, &self.handle, &to_activate.folder, &all, &inactive);
-        let pages = self.handle.pages(Arc::new(source), ranges.to_vec(), PAGE);
-        Ok(vec![Feed::Activated(pages)])
+    /// One feed for each range. A single range is read in the parts `of_tenants`, some at the same time.
+    fn feeds_of<S: Source>(
+        &self,
+        source: S,
+        ranges: &[Bounds],
+        of_tenants: Vec<Bounds>,
+        feed: fn(Pages<Arc<S>>) -> Feed,
+    ) -> Vec<Feed> {
+        let source = Arc::new(source);
+        if ranges.len() == 1 && of_tenants.len() > 1 {
+            let pages = |lanes| self.handle.pages(source.clone(), lanes, SMALLER_PAGE);
+            return vec![Feed::Tenants(ParallelPages::of(of_tenants, pages))];
+        }
+        let most = if ranges.len() == 1 {
+            PAGE
+        } else {
+            SMALLER_PAGE
+        };
+        let of_range = |(range, number): (&Bounds, _)| {
+            let pages = self.handle.pages(source.clone(), vec![range.clone()], most);
+            feed(pages.one_of(ranges.len(), number))
+        };
+        ranges.iter().zip(0..).map(of_range).collect()
     }
 
     /// Counts the tenants. One request counts a hundred of them, and a known count saves a request when a tenant is
     /// read.
     async fn count(&self, policy: &Policy, active: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+        if let Some(presence) = &self.presence {
+            return policy
+                .run("count objects", || presence.counted(active))
+                .await;
+        }
         let count = || self.client.counts_of(&self.name, active);
         let counts = policy.run("count objects", count).await?;
         let counts: Vec<(Tenant, u64)> = active.iter().cloned().zip(counts).collect();

@@ -105,13 +105,14 @@ impl Scope {
             let names = options.properties.iter().filter(is_common);
             self.selection.properties = Some(names.cloned().collect());
         }
-        if !options.skipped_tenants.is_empty() {
+        let skipped = archive.skipped_tenants();
+        if !skipped.is_empty() {
             self.narrow(format!(
                 "{} inactive when {} was made",
-                counted(options.skipped_tenants.len() as u64, "tenant"),
+                counted(skipped.len() as u64, "tenant"),
                 seen.title
             ));
-            self.without.extend(options.skipped_tenants.iter().cloned());
+            self.without.extend(skipped.into_iter().cloned());
         }
         if !options.vectors {
             self.selection.without_vectors = true;
@@ -154,7 +155,7 @@ impl Scope {
     /// compared. No note if the archive's table of contents says that the selected tenants are empty.
     pub fn unread(&self, seen: &Seen, read: &EndTally) -> Option<String> {
         let archive = seen.archive().filter(|_| read.objects == 0)?;
-        let skipped = archive.header().options.skipped_tenants.iter();
+        let skipped = archive.skipped_tenants().into_iter();
         let skipped = skipped.filter(|name| self.selection.has(&Tenant::named(name)));
         let is_told = match (archive.object_count(), skipped.count()) {
             (0, skipped) => skipped == 0,

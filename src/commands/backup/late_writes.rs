@@ -1,0 +1,103 @@
+//! Tells a write that was stored late from an object that the backup has missed.
+//!
+//! A recent object was stored late if the archive has as many older objects of its tenant as the server counted at the
+//! start. Other writes spoil that evidence. So a backup that is repeated first lists the recent objects: one that is not
+//! among them did not exist then.
+
+use std::collections::BTreeMap;
+
+use crate::archive::Archive;
+use crate::commands::backup::job::Backup;
+use crate::commands::backup::repeat::READ_AGAIN;
+use crate::commands::backup::tenants::{Roster, load};
+use crate::commands::compare::diff::{Lacking, SLOWEST_WRITE, SinceBackup};
+use crate::commands::listing::key_merge::KeyStream as _;
+use crate::commands::listing::keys::Keys;
+use crate::commands::listing::reconcile;
+use crate::error::Result;
+use crate::job::Job;
+use crate::model::Tenant;
+use crate::storage::small_file::to_bytes;
+
+/// The file in the job's folder with the fingerprints of the recent objects.
+const FILE: &str = "recent-objects.json";
+
+impl Backup<'_> {
+    /// Call it before any object is read.
+    pub(super) async fn list_recent_objects(&self) -> Result<()> {
+        if !READ_AGAIN.is_in(&self.state) || self.request.block_writes.is_some() {
+            return Ok(());
+        }
+        let (source, earliest) = (
+            self.listing(self.seen.chosen.clone()),
+            self.started_on_server()? - SLOWEST_WRITE,
+        );
+        let (mut keys, mut recent) = (Keys::of(&self.seen.live.policy, &source), Vec::new());
+        while let Some((key, times)) = keys.next().await? {
+            self.session.stop.check()?;
+            recent.extend((times.updated >= earliest).then(|| Lacking::fingerprint(&key)));
+        }
+        self.folder.save(FILE, &to_bytes(&recent)?)
+    }
+
+    /// What explains the differences that one comparison finds.
+    pub(super) fn since(&self) -> Result<SinceBackup> {
+        Ok(SinceBackup {
+            ids: self.selection.ids.clone(),
+            is_filtered: !self.selection.filters.is_empty(),
+            rejected: reconcile::read_rejected(&self.folder, 0)?,
+            started: self.started_on_server()?,
+            has_true_versions: self.reads_true_versions(),
+            lacking: Lacking::new(load(&self.folder, FILE)?),
+            presence: Some(self.seen.presence.clone()),
+        })
+    }
+
+    /// False if a page may come from a stale replica.
+    fn reads_true_versions(&self) -> bool {
+        let name = &self.request.collection;
+        self.client.replication(name).is_none() || self.client.checks_replicas(name)
+    }
+
+    /// True if all older objects that a comparison has found only in the collection were stored late. The `archive` is
+    /// not needed if the job has an index.
+    pub(super) async fn are_late(
+        &self,
+        since: &SinceBackup,
+        job: &Job,
+        archive: Option<&Archive>,
+    ) -> Result<bool> {
+        let undecided = match since
+            .lacking
+            .undecided()
+            .filter(|_| since.has_true_versions)
+        {
+            Some(undecided) if !undecided.is_empty() => undecided,
+            decided => return Ok(decided.is_some()),
+        };
+        let is_counted = self.client.replication(&self.request.collection).is_none()
+            || self.client.counts_majority();
+        let Some(roster) =
+            Roster::of(&self.folder)?.filter(|_| is_counted && !self.selection.selects_objects())
+        else {
+            return Ok(false);
+        };
+        let mut older = BTreeMap::<Tenant, u64>::new();
+        let mut add =
+            |tenant, time| *older.entry(tenant).or_default() += u64::from(time < since.started);
+        if let Some(archive) = archive {
+            let source = archive.source();
+            let mut keys = Keys::of(&self.seen.live.policy, &source);
+            while let Some((key, times)) = keys.next().await? {
+                add(key.tenant, times.created);
+            }
+        } else {
+            for entry in self.index(job)? {
+                entry.map(|it| add(it.key.tenant, it.updated))?;
+            }
+        }
+        Ok(undecided
+            .iter()
+            .all(|it| roster.count(it) == Some(older.get(it).copied().unwrap_or(0))))
+    }
+}

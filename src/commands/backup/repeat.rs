@@ -1,0 +1,81 @@
+//! A backup whose archive does not hold what it should is repeated once, in the same run. The cause may have passed: a
+//! node that was down, a write that was stored late, a tenant that was deactivated halfway, a damaged base.
+
+use jiff::Timestamp;
+
+use crate::catalog::{self, Removal};
+use crate::commands::backup::job::Backup;
+use crate::commands::session::shares::SHARES;
+use crate::commands::session::{Session, is_published};
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::journal::{Flag, Note, State};
+use crate::storage::Storage;
+
+/// Why the next job must read all objects again.
+const REASON: Note<String> = Note::named("repeat because");
+/// The number of missed objects, which earlier releases have recorded in its place.
+const LACKING: Note<u64> = Note::named("lacking");
+/// Set in that next job.
+pub(super) const READ_AGAIN: Flag = Flag::named("read again");
+
+/// Why the job is to be replaced by one that reads all objects again, if it is.
+pub(super) fn reason(state: &State) -> Result<Option<String>> {
+    Ok(REASON.of(state)?.or(LACKING.of(state)?.map(not_returned)))
+}
+
+fn not_returned(lost: u64) -> String {
+    format!(
+        "the server did not return {}",
+        counted(lost, "existing object")
+    )
+}
+
+impl Backup<'_> {
+    /// What was sent to a pipe cannot be taken back, and the tasks of a partitioned job have ended.
+    pub(super) fn may_repeat(&self) -> bool {
+        self.request.delivery.is_none()
+            && !SHARES.is_in(&self.state)
+            && !READ_AGAIN.is_in(&self.state)
+    }
+
+    /// Ends the job with an error that makes another one follow, unless this one is final.
+    pub(super) fn repeat_because(&self, why: String) -> Result<()> {
+        if !self.may_repeat() {
+            return Ok(());
+        }
+        let state = self.folder.update_state(|state| REASON.set(state, &why))?;
+        let error = Error::new(Kind::Exhausted, why)
+            .with_hint("run the command again with --resume; it reads all objects again");
+        Err(if is_published(&state) {
+            error
+        } else {
+            error.with_kept("no archive was made")
+        })
+    }
+
+    /// The same if objects are `lost`.
+    pub(super) fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
+        if lost == 0 {
+            return Ok(());
+        }
+        self.repeat_because(not_returned(lost))
+    }
+}
+
+/// Deletes the archive of the first attempt, once the second is verified.
+pub(super) fn remove_replaced(session: &Session, storage: &dyn Storage, archive: &str) {
+    if storage.is_append_only() {
+        return;
+    }
+    match catalog::remove(storage, archive, Timestamp::now()) {
+        Ok(Removal::Read(_)) => {}
+        Ok(_) => session.reporter.event(&Event::Note(&format!(
+            "`{archive}` of the first attempt is deleted"
+        ))),
+        Err(error) => session.warn(&format!(
+            "`{archive}` of the first attempt is kept: {error}"
+        )),
+    }
+}

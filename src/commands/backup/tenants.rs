@@ -1,0 +1,308 @@
+//! The tenants of an archive. A backup reads those that existed at its start, in all of its runs. What the archive says
+//! about them is decided at its end.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::archive::{self, SKIPPED};
+use crate::commands::backup::facts::ArchivedTenants;
+use crate::commands::backup::job::Backup;
+use crate::commands::live::identity::spread_witnesses;
+use crate::commands::live::obligations;
+use crate::commands::live::source::{Inactive, SourceState};
+use crate::commands::live::tenants::activation::CUT_SHORT;
+use crate::commands::live::tenants::presence::Obstacle;
+use crate::count::{counted, some_of};
+use crate::error::{Error, Kind, Result};
+use crate::job::Job;
+use crate::journal::JobFolder;
+use crate::model::{Tenant, matches_glob};
+use crate::storage::small_file::to_bytes;
+use crate::weaviate::{TenantState, TenantStatus};
+
+const FILE: &str = "tenants.json";
+
+/// The collection at the start of the job. Jobs of earlier releases have none.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Roster {
+    pub tenants: Vec<TenantState>,
+    /// The number of objects in each active tenant.
+    counts: BTreeMap<String, u64>,
+}
+
+impl Roster {
+    pub fn save(seen: &SourceState, folder: &JobFolder) -> Result<()> {
+        let counts = seen
+            .counts
+            .iter()
+            .map(|(it, count)| (it.as_str().to_owned(), *count));
+        let roster = Roster {
+            tenants: seen.tenants.clone(),
+            counts: counts.collect(),
+        };
+        folder.save(FILE, &to_bytes(&roster)?)
+    }
+
+    pub fn of(folder: &JobFolder) -> Result<Option<Self>> {
+        load(folder, FILE)
+    }
+
+    pub fn count(&self, tenant: &Tenant) -> Option<u64> {
+        self.counts.get(tenant.as_str()).copied()
+    }
+}
+
+/// Reads a file of the job's folder, if it exists.
+pub(super) fn load<T: DeserializeOwned>(folder: &JobFolder, name: &str) -> Result<Option<T>> {
+    let parsed = folder.text(name)?.map(|text| serde_json::from_str(&text));
+    parsed.transpose().map_err(|cause| {
+        Error::new(Kind::JournalDamaged, format!("cannot read `{name}`"))
+            .with_cause(cause)
+            .with_hint("pass --restart to start over")
+    })
+}
+
+impl Backup<'_> {
+    /// Takes witnesses from inactive tenants if one tenant has all others: its owner may rewrite or delete it.
+    pub(super) async fn add_witnesses(&self) -> Result<()> {
+        let some = Vec::from_iter(self.seen.to_activate.iter().rev().take(2).cloned());
+        let is_needed =
+            self.seen.chosen.len() > 1 && self.guard.marks().witness_tenants().len() < 2;
+        if !is_needed || some.is_empty() || self.request.schema_only {
+            return Ok(());
+        }
+        let (name, names) = (
+            &self.request.collection,
+            Vec::from_iter(some.iter().map(Tenant::to_string)),
+        );
+        obligations::activate(&self.folder, &self.client, name, &names).await?;
+        let witnesses = spread_witnesses(&self.seen.live, &some).await?;
+        self.guard.change(|marks| marks.add(witnesses))?;
+        obligations::deactivate_own(&self.folder, &self.client, name, &names).await
+    }
+
+    /// Learns the states of the tenants. Call it between two passes over them.
+    pub(super) async fn look_at_tenants(&self) -> Result<()> {
+        let own = obligations::activated(&self.folder, &self.client, &self.request.collection)?;
+        self.seen.presence.refresh_all(&own).await
+    }
+
+    /// The tenants as they were at the start.
+    pub(super) fn tenants_at_start(&self) -> ArchivedTenants {
+        let tenants = self.seen.archived_tenants().0.into_iter();
+        ArchivedTenants {
+            states: tenants.map(|it| archived(&it.name, it.status)).collect(),
+            ..ArchivedTenants::default()
+        }
+    }
+
+    /// Decides what the archive says about its tenants, after all objects were read and checked.
+    pub(super) async fn tenants_at_end(&self, job: &Job) -> Result<Option<ArchivedTenants>> {
+        if !self.seen.live.definition.has_tenants()? || self.request.schema_only {
+            return Ok(None);
+        }
+        let (mut now, mut held) = (self.states_now().await?, self.archived_objects(job)?);
+        let (roster, is_cut) = (
+            Roster::of(&self.folder)?,
+            CUT_SHORT.is_in(&self.folder.state()?),
+        );
+        let (mut states, mut deleted, mut changed, mut unfinished) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for TenantState { name, status } in self.seen.archived_tenants().0 {
+            let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
+            let objects = held.remove(&tenant).unwrap_or(0);
+            let expected = roster
+                .as_ref()
+                .and_then(|it| it.count(&tenant))
+                .unwrap_or(1);
+            let expected = if self.selection.selects_objects() {
+                expected.min(1)
+            } else {
+                expected
+            };
+            // What an archive calls offloaded is not restored.
+            let mut state = archived(
+                name,
+                if now == TenantStatus::Hot {
+                    now
+                } else {
+                    TenantStatus::Cold
+                },
+            );
+            match self.seen.presence.obstacle(&tenant) {
+                _ if self.seen.chosen.binary_search(&tenant).is_err() => {
+                    state = archived(name, *status)
+                }
+                Some(Obstacle::Deleted) => {
+                    self.check_not_named(name)?;
+                    deleted.push(name.as_str());
+                    // The header has a hash of the names that --tenant has selected.
+                    if objects == 0 && self.seen.selected.is_none() {
+                        continue;
+                    }
+                }
+                Some(Obstacle::Unreadable(why)) if objects < expected || objects > 0 && is_cut => {
+                    match (objects, why) {
+                        (0, TenantStatus::Cold) if self.request.inactive == Inactive::Skip => {
+                            SKIPPED.clone_into(&mut state.status)
+                        }
+                        (1.., _) | (_, TenantStatus::Cold) => unfinished.push(name.as_str()),
+                        (0, offloaded) => state = archived(name, offloaded),
+                    }
+                }
+                _ => {}
+            }
+            changed.extend((now != *status).then_some(name.as_str()));
+            states.push(state);
+        }
+        // Without a roster, the job knows a tenant that was deleted between two runs only by its objects.
+        states.extend(
+            held.keys()
+                .map(|it| archived(it.as_str(), TenantStatus::Hot)),
+        );
+        let patterns = &self.request.tenants;
+        now.retain(|name, _| {
+            patterns.is_empty() || patterns.iter().any(|it| matches_glob(it, name))
+        });
+        let created = Vec::from_iter(now.keys().map(String::as_str));
+        // A job that refuses inactive tenants would not even start again.
+        if !unfinished.is_empty() && self.request.inactive != Inactive::Refuse {
+            self.repeat_because("a tenant was deactivated while it was read".to_owned())?;
+        }
+        let notes = [
+            sentence(
+                &created,
+                "created while the backup ran, and not in the archive",
+            ),
+            sentence(&deleted, "deleted while the backup ran"),
+            sentence(&changed, "activated or deactivated while the backup ran"),
+        ];
+        Ok(Some(ArchivedTenants {
+            states,
+            notes: notes.into_iter().flatten().collect(),
+            doubt: sentence(
+                &unfinished,
+                "deactivated while the backup ran, and possibly incomplete in the archive",
+            ),
+        }))
+    }
+
+    /// The state of each tenant without the job's own changes.
+    async fn states_now(&self) -> Result<BTreeMap<String, TenantStatus>> {
+        let name = &self.request.collection;
+        let own = obligations::activated(&self.folder, &self.client, name)?;
+        let state = |it: TenantState| {
+            let status = if own.contains(&it.name) {
+                TenantStatus::Cold
+            } else {
+                it.status
+            };
+            (it.name, status)
+        };
+        Ok(self
+            .client
+            .tenants(name)
+            .await?
+            .into_iter()
+            .map(state)
+            .collect())
+    }
+
+    /// The number of objects that the archive restores in each tenant that has any.
+    fn archived_objects(&self, job: &Job) -> Result<BTreeMap<Tenant, u64>> {
+        let mut counts = BTreeMap::<Tenant, u64>::new();
+        if self.differences()?.is_some() {
+            for entry in self.index(job)? {
+                *counts.entry(entry?.key.tenant).or_default() += 1;
+            }
+        } else {
+            for tally in job
+                .receipts
+                .iter()
+                .flat_map(|it| &it.tenants)
+                .filter(|it| it.count > 0)
+            {
+                *counts.entry(tally.tenant.clone()).or_default() += tally.count;
+            }
+        }
+        Ok(counts)
+    }
+
+    /// A deleted tenant that the user has asked for by its name is an error.
+    fn check_not_named(&self, tenant: &String) -> Result<()> {
+        if !self.request.tenants.contains(tenant) {
+            return Ok(());
+        }
+        let message = format!(
+            "tenant `{tenant}` of `{}` was deleted while the backup ran",
+            self.request.collection
+        );
+        Err(Error::new(Kind::SourceRefused, message)
+            .with_hint("take it out of --tenant, and pass --restart"))
+    }
+
+    /// Adds the tenants that were left out to `notes`. Returns why the backup is incomplete, one sentence each.
+    pub(super) fn missing_tenants(
+        &self,
+        tenants: &ArchivedTenants,
+        notes: &mut Vec<String>,
+    ) -> Vec<String> {
+        let skipped = self.seen.skipped.len()
+            + tenants
+                .states
+                .iter()
+                .filter(|it| it.status == SKIPPED)
+                .count();
+        notes.extend(
+            (skipped > 0)
+                .then(|| format!("left out: {}", counted(skipped as u64, "inactive tenant"))),
+        );
+        let mut missing = Vec::from_iter(tenants.doubt.clone());
+        let offloaded = tenants
+            .states
+            .iter()
+            .filter(|it| !["HOT", "COLD", SKIPPED].contains(&it.status.as_str()));
+        let offloaded = Vec::from_iter(offloaded.map(|it| it.name.as_str()));
+        if !self.request.schema_only && !offloaded.is_empty() {
+            let count = counted(offloaded.len() as u64, "offloaded tenant");
+            missing.push(format!(
+                "not in the archive: {count}, which cannot be read: {}",
+                offloaded.join(", ")
+            ));
+        }
+        if self.is_before_clear {
+            let absent = self
+                .seen
+                .chosen
+                .iter()
+                .filter(|it| self.seen.presence.is_absent(it));
+            missing.extend(sentence(
+                &Vec::from_iter(absent.map(Tenant::as_str)),
+                "not compared with the archive",
+            ));
+        }
+        missing
+    }
+}
+
+fn sentence(names: &[&str], what: &str) -> Option<String> {
+    (!names.is_empty()).then(|| {
+        format!(
+            "{} {what}: {}",
+            counted(names.len() as u64, "tenant"),
+            some_of(names)
+        )
+    })
+}
+
+fn archived(name: &str, status: TenantStatus) -> archive::TenantState {
+    archive::TenantState {
+        name: name.to_owned(),
+        status: serde_json::json!(status)
+            .as_str()
+            .unwrap_or_default()
+            .to_owned(),
+    }
+}

@@ -1,0 +1,84 @@
+//! Finds out whether a tenant was written to, by the update times of its objects. A deletion leaves no time.
+
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+
+use crate::error::{Reaction, Result};
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::read::search_page::Parts;
+
+/// The server loads the whole objects of a page, and their size is not known here.
+const PAGE: u32 = 960;
+
+impl Client {
+    /// True if an object of an active tenant was stored after this time of our own clock, in Unix milliseconds.
+    pub(crate) async fn is_written_since(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+        since: i64,
+    ) -> Result<bool> {
+        match self.newest_update(name, tenant).await? {
+            Some(newest) => self.is_later(newest, since).await,
+            None => Ok(false),
+        }
+    }
+
+    async fn newest_update(
+        &self,
+        collection: &CollectionName,
+        tenant: &Tenant,
+    ) -> Result<Option<i64>> {
+        let fitting = (16 << 20) / self.usual_object().max(1);
+        let (mut newest, limit) = (None, fitting.clamp(1, PAGE as usize) as u32);
+        let mut request = PageRequest {
+            collection,
+            tenant,
+            after: None,
+            limit,
+        };
+        loop {
+            let page = match self.grpc() {
+                Some(grpc) => self.find(grpc, &request, Parts::Keys).await.map(|page| {
+                    let times = (0..page.len()).map(|at| page.times(at).updated);
+                    (page.keys().last().map(|key| key.id), times.max())
+                }),
+                None => self.list_page(&request, false).await.map(|page| {
+                    let times = (0..page.len()).map(|at| page.times(at).updated);
+                    (page.keys().last().map(|key| key.id), times.max())
+                }),
+            };
+            match page {
+                Err(error) if error.reaction() == Reaction::TooLarge && request.limit > 1 => {
+                    request.limit /= 2
+                }
+                Ok((last, time)) if last > request.after => {
+                    (request.after, newest) = (last, newest.max(time))
+                }
+                end => return end.map(|_| newest),
+            }
+        }
+    }
+
+    /// True if a time of the server's clock is certainly later than one of ours. The server tells its time in whole
+    /// seconds, so a close case waits for its next second.
+    async fn is_later(&self, theirs: i64, ours: i64) -> Result<bool> {
+        let (began, distance) = (Instant::now(), theirs.saturating_sub(ours));
+        while began.elapsed() < Duration::from_millis(1_100) {
+            let asked = Timestamp::now().as_millisecond();
+            let Some(second) = self.server_time().await? else {
+                return Ok(distance > 0);
+            };
+            let ahead = second - Timestamp::now().as_millisecond()..second + 1_000 - asked;
+            // Clocks that may agree usually do.
+            if !ahead.contains(&distance) || ahead.contains(&0) && distance <= 0 {
+                return Ok(distance >= ahead.end);
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        Ok(false)
+    }
+}
