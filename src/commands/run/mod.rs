@@ -10,6 +10,7 @@ pub(super) mod released_jobs;
 mod retention;
 mod state;
 mod task;
+mod vanished;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -230,13 +231,20 @@ impl Caller {
             };
             let outcome = outcome.map_err(|error| checkpoint::explain(session, error));
             let is_last = is_last || checkpoint::fenced(session).is_some();
-            (slot, number, outcome, is_last)
+            let has_vanished =
+                vanished::has_vanished(&driver, server, names[number], &outcome).await;
+            (slot, number, outcome, is_last, has_vanished)
         };
+        let mut vanished = Vec::new();
         let first = waiting.drain(..slots).enumerate();
         let mut running: FuturesUnordered<_> =
             first.map(|(slot, number)| start(slot, number)).collect();
-        while let Some((slot, number, outcome, is_last)) = running.next().await {
-            outcomes.add(&*session.reporter, names[number].as_str(), outcome);
+        while let Some((slot, number, outcome, is_last, has_vanished)) = running.next().await {
+            if has_vanished {
+                vanished.push((number, outcome));
+            } else {
+                outcomes.add(&*session.reporter, names[number].as_str(), outcome);
+            }
             if is_last
                 || outcomes.is_interrupted()
                 || request.limits.fail_fast && outcomes.exit_code() != 0
@@ -246,6 +254,7 @@ impl Caller {
             running.extend(waiting.pop_front().map(|number| start(slot, number)));
         }
         drop(running);
+        vanished::leave_out(driver, server, vanished, outcomes).await;
         for recorder in recorders {
             if let Err(error) = recorder.end(session, outcomes, rules.as_ref()) {
                 outcomes.add(&*session.reporter, "backup", Err(error));

@@ -228,6 +228,9 @@ impl<'a> Run<'a> {
             outcomes.error = Some((subject, with_resume_hint(error, &self.state.id)));
         }
         self.state.exit_code = Some(code);
+        self.state
+            .collections
+            .retain(|it| !outcomes.vanished.contains(it));
         self.state.write(&self.folder)?;
         self.remove_earlier(code, &jobs)
     }

@@ -15,6 +15,8 @@ use crate::event::{Event, Reporter};
 pub struct Outcomes {
     finished: Vec<(String, Outcome)>,
     failures: Vec<(String, Kind)>,
+    /// The collections that a pattern has matched and that were deleted during the run.
+    pub(super) vanished: Vec<String>,
     /// The last error, with its subject.
     pub(crate) error: Option<(String, Error)>,
     /// What `keep_last` has judged and deleted.

@@ -107,6 +107,9 @@ impl<'a> Recorder<'a> {
             .filter_map(|(name, outcome)| Some((name, outcome.archive.as_deref()?)))
             .collect();
         let exit_codes: BTreeMap<&str, u8> = outcomes.exit_codes().collect();
+        self.record
+            .collections
+            .retain(|it| !outcomes.vanished.contains(&it.name));
         for member in &mut self.record.collections {
             member.exit_code = exit_codes.get(member.name.as_str()).copied();
             let path = archives.get(member.name.as_str());

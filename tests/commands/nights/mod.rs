@@ -2,6 +2,9 @@
 //! code and the reason; never with a false success or an endless loop.
 
 mod restarts;
+mod slow_writes;
+mod tenants;
+mod vanished;
 
 use std::path::PathBuf;
 
@@ -296,15 +299,16 @@ fn a_comparison_completed_in_the_same_night_is_not_followed_by_another_backup() 
     assert_eq!(archives(&world), before);
 }
 
-/// The night ends with an archive, whichever side of the limit the time is on.
+/// Whether the archive of the last night is finished or given up, it does not stand for this one.
 #[test]
-fn an_unfinished_archive_near_the_resume_limit_is_finished_or_starts_over() {
-    for hours in [23, 24] {
+fn the_night_after_a_killed_one_ends_with_a_current_archive() {
+    for (hours, is_finished) in [(23, true), (24, false)] {
         let world = World::with(OBJECTS);
         world.run_killed(CRON, 4, PAGES, Moment::After);
         dated(&world, &ago(hours));
+        world.store().fill("Article", 40, 4, 9);
         world.run(CRON).with(0);
-        fresh_archive(&world, &[]);
+        fresh_archive(&world, &archives(&world)[..usize::from(is_finished)]);
     }
 }
 

@@ -1,0 +1,70 @@
+//! A collection that a pattern has matched may be deleted before its backup ends. The run then continues without it.
+
+use crate::commands::backup;
+use crate::commands::driver::Driver;
+use crate::commands::request::Work;
+use crate::commands::run::outcomes::Outcomes;
+use crate::commands::session::Outcome;
+use crate::commands::session::server::Server;
+use crate::error::{Kind, Result};
+use crate::event::Event;
+use crate::job::Verdict;
+use crate::model::CollectionName;
+use crate::weaviate::{Collection, Role};
+
+/// True if the backup of a collection has failed, the user has not named it, and the server says that it does not exist.
+pub(super) async fn has_vanished(
+    driver: &Driver<'_>,
+    server: &Server,
+    name: &CollectionName,
+    outcome: &Result<Outcome>,
+) -> bool {
+    let may_be_the_cause = match outcome {
+        Ok(outcome) => outcome.exit_code == Verdict::Incomplete.exit_code(),
+        Err(error) => matches!(
+            error.kind(),
+            Kind::NotFound | Kind::SourceRefused | Kind::Mismatch
+        ),
+    };
+    let is_its_name = |typed: &String| CollectionName::parse(typed).is_ok_and(|it| it == *name);
+    let is_matched = driver
+        .request
+        .selector
+        .as_ref()
+        .is_some_and(|it| it.selects(name.as_str()) && !it.names.iter().any(is_its_name));
+    if !may_be_the_cause || !is_matched || !matches!(driver.request.work, Work::Backup(_)) {
+        return false;
+    }
+    let (policy, Ok(client)) = (driver.session.context().policy, server.client(Role::Source))
+    else {
+        return false;
+    };
+    let found = policy.run("find the collection", || client.collection(name));
+    matches!(found.await, Ok(Collection::Missing))
+}
+
+/// Takes these members out of the run, by their numbers. If no other one is left, they have failed after all.
+pub(super) async fn leave_out(
+    driver: &Driver<'_>,
+    server: &Server,
+    vanished: Vec<(usize, Result<Outcome>)>,
+    outcomes: &mut Outcomes,
+) {
+    let (session, Work::Backup(all)) = (driver.session, &driver.request.work) else {
+        return;
+    };
+    let are_all = vanished.len() == all.len();
+    for (number, outcome) in vanished {
+        let name = all[number].collection.as_str();
+        if are_all {
+            outcomes.add(&*session.reporter, name, outcome);
+            continue;
+        }
+        let note = format!("`{name}` was deleted while the backup ran, and is left out");
+        session.reporter.event(&Event::Note(&note));
+        outcomes.vanished.push(name.to_owned());
+        if let Err(error) = backup::discard_orphan(session, server, &all[number]).await {
+            session.warn(&format!("the unfinished job of `{name}` is kept: {error}"));
+        }
+    }
+}
