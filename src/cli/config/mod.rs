@@ -219,7 +219,7 @@ impl Settings {
             headers.push((CLUSTER_HEADER.to_owned(), url.into()));
         }
         let path = |path: &Option<Sourced<PathBuf>>| path.as_ref().map(|path| path.value.clone());
-        Ok(Connection {
+        let connection = Connection {
             url: self.url.value.clone(),
             grpc_url: Some(self.grpc_url.value.clone()),
             api_key: credential.map(Credential::read).transpose()?,
@@ -238,7 +238,14 @@ impl Settings {
                 Transport::Rest => weaviate::Transport::Rest,
             },
             allow_degraded: false,
-        })
+        };
+        if let Some(source) = credential
+            .filter(|it| !matches!(it, Credential::Key(_)))
+            .cloned()
+        {
+            connection.renew_key_with(move || source.read().ok());
+        }
+        Ok(connection)
     }
 }
 
