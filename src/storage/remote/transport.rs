@@ -177,7 +177,7 @@ impl Transport {
 fn close_after_probe(request: &mut HttpRequest) {
     let headers = request.headers();
     let is_conditional = headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH);
-    if is_conditional && request.body().is_empty() {
+    if is_conditional && request.body().content_length() == 0 {
         request
             .headers_mut()
             .insert(CONNECTION, HeaderValue::from_static("close"));
