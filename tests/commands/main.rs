@@ -5,5 +5,6 @@ mod diff;
 mod drill;
 mod identity;
 mod nights;
+mod reads;
 mod recovery;
 mod sync;

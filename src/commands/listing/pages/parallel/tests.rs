@@ -1,9 +1,11 @@
 use std::sync::Mutex;
 
+use crate::commands::listing::key_merge::KeyStream as _;
+use crate::commands::listing::keys::Keys;
 use crate::commands::listing::pages::parallel::*;
 use crate::job::{Cursor, Intent, Lane};
 use crate::model::{Key, ObjectId};
-use crate::pipe::{Budget, Nothing};
+use crate::pipe::{Budget, Nothing, Reject};
 use crate::retry::Policy;
 
 /// Lanes of two pages with one object each. Records the requests.
@@ -14,6 +16,7 @@ struct Fake {
     is_first_slow: bool,
     refuses: Option<u64>,
     panics: Option<u64>,
+    unreadable: Vec<Reject>,
 }
 
 /// Lets all other tasks run as far as they can.
@@ -54,7 +57,7 @@ impl Source for Fake {
         Ok(Page {
             keys: vec![Key::of(ObjectId::from_u128(number.into()))],
             objects: Arc::new(Nothing),
-            unreadable: Vec::new(),
+            unreadable: self.unreadable.clone(),
             unselected: Vec::new(),
             end: Cursor::At {
                 frame: number,
@@ -141,4 +144,22 @@ async fn a_reader_that_stops_early_is_an_error() {
     });
     let came = taken(abreast(&source, 9)).await;
     assert_eq!(came, ((0..17).collect(), Some(Kind::Failed)));
+}
+
+#[tokio::test]
+async fn unreadable_keys_come_in_order() {
+    let key = |id| Key::of(ObjectId::from_u128(id));
+    let unreadable = [2, 1].map(|id| Reject {
+        key: key(id),
+        reason: String::new(),
+    });
+    let source = Fake {
+        unreadable: unreadable.into(),
+        ..Fake::default()
+    };
+    let lane = Bounds::Frames { from: 0, to: 1 };
+    let mut keys = Keys::within(&Policy::default(), &source, vec![lane]);
+    for id in [1, 2] {
+        assert_eq!(keys.next().await.unwrap().unwrap().0, key(id));
+    }
 }

@@ -1,0 +1,100 @@
+//! Every read of a live collection keeps the rate, and is split if the server finds it too large.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use elysiactl::sandbox::{Settings, Store, sample_id};
+use support::program::World;
+
+const BATCH: (&str, &str) = ("POST", "/weaviate.v1.Weaviate/BatchObjects");
+
+/// Adds copies of the first object, with the ids of this seed.
+fn add_objects(store: &Store, seed: u64, count: usize) {
+    let first = store.object("Article", "", store.dump("Article")[0].id);
+    let mut object = first.as_deref().unwrap().clone();
+    object.created = jiff::Timestamp::now().as_millisecond();
+    object.updated = object.created;
+    for at in 0..count {
+        store.put(
+            "Article",
+            "",
+            sample_id("Article", seed, at),
+            Some(object.clone()),
+        );
+    }
+}
+
+/// A busy machine only makes the command take longer.
+fn takes_at_least(world: &World, words: &str, seconds: u64) {
+    let began = Instant::now();
+    world.run(words).with(0);
+    assert!(began.elapsed() >= Duration::from_secs(seconds), "{words}");
+}
+
+#[test]
+fn a_verification_keeps_the_rate() {
+    takes_at_least(
+        &World::with(30),
+        "col backup Article --verify --rate 10/s",
+        6,
+    );
+}
+
+#[test]
+fn a_catch_up_keeps_the_rate() {
+    let world = World::with(2);
+    let store = world.store().clone();
+    world.at_request(1, ("DELETE", "/v1/batch/objects"), move || {
+        add_objects(&store, 7, 40)
+    });
+    takes_at_least(
+        &world,
+        "col copy Article Copy --block-writes --rate 10/s",
+        4,
+    );
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
+    let (world, round) = (World::with(2), Arc::new(AtomicUsize::new(0)));
+    let grow = || {
+        let (store, round) = (world.store().clone(), round.clone());
+        move || {
+            let round = round.fetch_add(1, Ordering::Relaxed) + 1;
+            add_objects(&store, 7 + round as u64, 60 * round);
+        }
+    };
+    for batch in 1..=4 {
+        world.at_request(batch, BATCH, grow());
+    }
+    let ended = world
+        .run("col copy Article Copy --catch-up --workers 1 --rate 500/s")
+        .with(0);
+    assert!(
+        ended.stderr.contains("catching up at full speed"),
+        "{ended:#?}"
+    );
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_sync_splits_a_read_that_the_server_refuses() {
+    let few_results = Settings {
+        query_maximum_results: 20,
+        ..Settings::default()
+    };
+    let small_replies = Settings {
+        grpc_max_message_size: 4_000,
+        ..Settings::default()
+    };
+    for settings in [few_results, small_replies] {
+        let world = World::new(settings);
+        world.store().fill("Article", 2, 16, 1);
+        world.run("col copy Article Copy --sync").with(0);
+        add_objects(world.store(), 7, 60);
+        world.run("col copy Article Copy --sync").with(0);
+        world.assert_equal("Article", "Copy");
+    }
+}
