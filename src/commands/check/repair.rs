@@ -14,7 +14,7 @@ use crate::commands::copy::RepairedStandby;
 use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::check_address;
-use crate::commands::live::indexes::{Gaps, MAX_ROUNDS, UNSTABLE, has_nudges, mender_of, put_back};
+use crate::commands::live::indexes::{Gaps, Rounds, UNSTABLE, has_nudges, mender_of, put_back};
 use crate::commands::live::obligations;
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::request::{CheckOptions, Work};
@@ -256,7 +256,7 @@ impl Verb for Repair<'_> {
     }
 
     async fn run(&self, _: Mend, _: &Job, _: RepairFacts) -> Result<RepairFacts> {
-        let (mut mended, mut rounds) = (0, 0);
+        let (mut mended, mut rounds) = (0, Rounds::default());
         // Mending can cut other objects off in a graph, so only a scan that mends nothing counts.
         let mut report = loop {
             let scan = Scan::new(
@@ -267,8 +267,8 @@ impl Verb for Repair<'_> {
             )?;
             let scan: Running<'_, CheckReport> = Box::pin(scan.run());
             let report = scan.await?;
-            (mended, rounds) = (mended + report.mended, rounds + 1);
-            if report.mended == 0 || rounds == MAX_ROUNDS {
+            mended += report.mended;
+            if report.mended == 0 || !rounds.converge(report.mended) {
                 break report;
             }
         };

@@ -11,7 +11,7 @@ use crate::commands::compare::verify::stage;
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::indexes::{
-    Findings, IndexCheck, MAX_MENDS, MAX_ROUNDS, Miss, UNSTABLE, keys_of, mender_of,
+    Findings, IndexCheck, MAX_MENDS, Miss, Rounds, UNSTABLE, keys_of, mender_of,
 };
 use crate::commands::receiver::findability::Findability;
 use crate::commands::receiver::{Created, Target};
@@ -251,9 +251,9 @@ impl IndexStage<'_> {
         }
         self.check.wait_for_queue(tenants).await?;
         let (before, progress) = (self.result.clone(), &target.session.policy.progress);
-        let mut may_repeat = true;
+        let (mut may_repeat, mut rounds) = (true, Rounds::default());
         // Mending can cut other objects off in a graph, so only a round that mends nothing counts.
-        for _ in 0..MAX_ROUNDS {
+        loop {
             let (retries, mended) = (progress.retries(), self.result.mended);
             self.result.unfindable.clone_from(&before.unfindable);
             self.result.cut_off = before.cut_off;
@@ -278,9 +278,11 @@ impl IndexStage<'_> {
             if is_stable && !(may_be_undone && std::mem::take(&mut may_repeat)) {
                 return Ok(());
             }
+            if !rounds.converge(self.result.mended - mended) {
+                self.result.gaps.failures.insert(UNSTABLE.to_owned());
+                return Ok(());
+            }
         }
-        self.result.gaps.failures.insert(UNSTABLE.to_owned());
-        Ok(())
     }
 
     /// True if the job has created the collection, and nothing shows that applications use it.

@@ -38,11 +38,30 @@ const PORTION: usize = 10_000;
 const AT_ONCE: usize = 8;
 /// How often an object is mended before it is reported.
 pub(crate) const MAX_MENDS: usize = 3;
-/// How often all objects are checked if each time some are mended.
-pub(crate) const MAX_ROUNDS: usize = 8;
-/// The finding if even the last of these rounds has mended some.
+/// How often all objects are checked again although no fewer are mended than before.
+const IDLE_ROUNDS: usize = 8;
+/// The finding after these rounds.
 pub(crate) const UNSTABLE: &str =
     "searches miss other objects after each repair; copy the collection to a new name";
+
+/// Counts the rounds of checking and mending. Each mend may cost another object its place in the index: a graph can cut
+/// it off, and before Weaviate 1.38.2 the update of a multi-vector removes a row of an older one.
+#[derive(Default)]
+pub(crate) struct Rounds {
+    fewest: Option<u64>,
+    idle: usize,
+}
+
+impl Rounds {
+    /// True if another round is worth it after one that has mended this many objects.
+    pub fn converge(&mut self, mended: u64) -> bool {
+        self.idle += 1;
+        if self.fewest.is_none_or(|fewest| mended < fewest) {
+            (self.fewest, self.idle) = (Some(mended), 0);
+        }
+        self.idle < IDLE_ROUNDS
+    }
+}
 
 /// A stored object that an index lacks.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -288,3 +307,16 @@ type Calls<F, R> = futures_util::stream::TryCollect<
     futures_util::stream::Buffered<futures_util::stream::Iter<std::vec::IntoIter<F>>>,
     Vec<R>,
 >;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_go_on_while_fewer_objects_need_mending() {
+        let mut rounds = Rounds::default();
+        assert!((5..50).rev().all(|mended| rounds.converge(mended)));
+        let idle = (0..100).take_while(|_| rounds.converge(5)).count();
+        assert_eq!(idle, IDLE_ROUNDS - 1);
+    }
+}
