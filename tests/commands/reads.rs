@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use elysiactl::sandbox::{Settings, Store, sample_id};
 use support::program::World;
 
-const BATCH: (&str, &str) = ("POST", "/weaviate.v1.Weaviate/BatchObjects");
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 
 /// Adds copies of the first object, with the ids of this seed.
 fn add_objects(store: &Store, seed: u64, count: usize) {

@@ -206,12 +206,15 @@ fn run_line(
         reports: &reports,
     });
     if let Some(checkpoint) = &run.place.0 {
-        let texts = done
+        // The error of a job that still owes a change names the files that describe it.
+        let state = StateDir::look(checkpoint.path());
+        let jobs = done
             .error
             .iter()
-            .flat_map(|it| [Some(it.message()), it.kept(), it.hint()]);
-        let files = rejects.iter().chain(&reports).map(String::as_str);
-        checkpoint.keep_if_named(texts.flatten().chain(files));
+            .flat_map(|_| state.jobs().unwrap_or_default());
+        let owing = jobs.filter(|it| state.obligations_of(&it.id).is_ok_and(|it| !it.is_empty()));
+        let files = rejects.iter().chain(&reports).map(Into::into);
+        checkpoint.keep_for(files.chain(owing.map(|it| state.folder(&it.id))));
     }
     monitor.finish((code, done.is_step), &screen);
     code

@@ -225,7 +225,7 @@ impl Backup<'_> {
 
     /// Deactivates tenants again, whether the job succeeded or not. What fails now stays recorded for the next run or
     /// for `jobs cancel`.
-    pub(super) async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
+    pub(super) async fn put_tenants_back(&self, outcome: &Result<Option<Summary>>) -> Result<()> {
         let ends = (&*self.folder, &*self.client);
         obligations::settle_after(outcome, self.session, ends, &self.guard).await
     }

@@ -411,11 +411,12 @@ impl Operation for BackupOperation<'_> {
             session,
         };
         let outcome = session
-            .run(&verb, claimed, request.collection.as_str())
+            .run_part(&verb, claimed, request.collection.as_str())
             .await;
-        in_use.is_kept = outcome.is_err();
+        let is_done = matches!(outcome, Ok(Some(_)));
+        in_use.is_kept = !is_done;
         let put_back = verb.put_tenants_back(&outcome).await;
-        if let Ok(summary) = &outcome {
+        if let Ok(Some(summary)) = &outcome {
             let finished = FinishedBackup {
                 session,
                 storage,
@@ -437,10 +438,11 @@ impl Operation for BackupOperation<'_> {
             _ => error,
         });
         // If the run failed, its error is returned instead of this one.
-        let ended = lease.map_or(Ok(()), |lease| lease.end(outcome.is_ok()));
+        let ended = lease.map_or(Ok(()), |lease| lease.end(is_done));
         put_back?;
         let summary = match outcome {
-            Ok(summary) => summary,
+            Ok(Some(summary)) => summary,
+            Ok(None) => return ended.map(|()| Outcome::default()),
             Err(error) if is_lacking(&folder, &error)? => {
                 let archive = is_published(&folder.state()?).then(|| archive_name(&folder));
                 self.sequel = Some(Sequel::ReadAgain(archive.transpose()?));

@@ -256,7 +256,8 @@ pub(super) fn restore<'a>(
         let outcome = outcome.map_err(|error| operation.explain_damage(driver, error));
         if let Some(in_use) = &mut operation.in_use {
             // An unfinished job needs its archives again.
-            in_use.is_kept = outcome.is_err() && may_continue(session, &operation.group.identity);
+            let may_be_unfinished = outcome.is_err() || driver.request.partition.is_some();
+            in_use.is_kept = may_be_unfinished && may_continue(session, &operation.group.identity);
         }
         outcome
     })
@@ -503,8 +504,9 @@ impl Operation for RestoreOperation<'_> {
             verb: &verb,
             access: self.access,
         };
-        let error = match session.run(&job, claimed, &subject).await {
-            Ok(summary) => return verb.complete_report(&summary).map(|()| summary.into()),
+        let error = match session.run_part(&job, claimed, &subject).await {
+            Ok(None) => return Ok(Outcome::default()),
+            Ok(Some(summary)) => return verb.complete_report(&summary).map(|()| summary.into()),
             Err(error) => error,
         };
         self.damaged.clone_from(&verb.damaged.lock());

@@ -102,10 +102,7 @@ impl Caller {
                 let error = checkpoint::explain(&session, error);
                 outcomes.add(&*session.reporter, &subject, Err(error));
             }
-            if let Some(partition) = &request.partition {
-                let reword = |(subject, error)| (subject, task::without_restart(error, partition));
-                outcomes.error = outcomes.error.map(reword);
-            }
+
             outcomes
         })
     }
@@ -255,6 +252,9 @@ impl Caller {
         }
         drop(running);
         vanished::leave_out(driver, server, vanished, outcomes).await;
+        if outcomes.is_step {
+            return Ok(());
+        }
         for recorder in recorders {
             if let Err(error) = recorder.end(session, outcomes, rules.as_ref()) {
                 outcomes.add(&*session.reporter, "backup", Err(error));

@@ -55,6 +55,14 @@ impl Outcomes {
         self.error.as_ref().map(|(_, error)| error)
     }
 
+    /// Those of the plan or of a share of a partitioned job.
+    pub(super) fn of_step() -> Self {
+        Outcomes {
+            is_step: true,
+            ..Outcomes::default()
+        }
+    }
+
     /// Adds an outcome. The last error becomes that of the command; an earlier one is reported as a warning.
     pub(crate) fn add(&mut self, reporter: &dyn Reporter, subject: &str, outcome: Result<Outcome>) {
         match outcome {

@@ -233,12 +233,15 @@ impl<'a> TaskOfJob<'a> {
 
     /// Drives the job in focus through a part of its work, at whose end it has this flag and nothing to undo.
     async fn drive_until(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
-        let mut own = Outcomes::default();
+        let mut own = Outcomes::of_step();
         let driven = self.caller.run_jobs(driver, self.named, &mut own).await;
         let error = driven.err().or(own.error.map(|(_, error)| error));
         match self.job()? {
             Some(job) if flag.is_in(&job) && self.checkpoint.check_not_fenced().is_ok() => Ok(job),
-            _ => Err(error.unwrap_or_else(|| self.vanished())),
+            _ => Err(error.map_or_else(
+                || self.vanished(),
+                |it| with_restart_hint(it, self.partition),
+            )),
         }
     }
 
@@ -286,7 +289,12 @@ impl<'a> TaskOfJob<'a> {
         if self.job()?.is_some_and(|job| job.is_done) {
             shares.delete_blobs();
         }
-        finished
+        let explain = |error| with_restart_hint(error, self.partition);
+        outcomes.error = outcomes
+            .error
+            .take()
+            .map(|(subject, it)| (subject, explain(it)));
+        finished.map_err(explain)
     }
 
     /// The result of a job that another process has finished.
@@ -335,16 +343,18 @@ impl<'a> TaskOfJob<'a> {
     }
 }
 
-/// The error with the remedy of a partitioned job in the place of --restart.
-pub(super) fn without_restart(error: Error, Partition { run_id, .. }: &Partition) -> Error {
-    let cancel = format!("`elysiactl jobs cancel {run_id}`");
-    error.map_texts(|text| {
-        text.replace(
-            "pass --restart",
-            &format!("run {cancel} and the tasks again"),
-        )
-        .replace("with --restart", &format!("with {cancel} and new tasks"))
-    })
+/// Adds how a partitioned job starts over to an error that may call for it.
+fn with_restart_hint(error: Error, Partition { run_id, .. }: &Partition) -> Error {
+    let Some(hint) = error
+        .hint()
+        .filter(|_| matches!(error.kind(), Kind::Mismatch | Kind::JournalDamaged))
+    else {
+        return error;
+    };
+    let hint = format!(
+        "{hint}; a partitioned job starts over only with `elysiactl jobs cancel {run_id}` and new tasks"
+    );
+    error.with_hint(hint)
 }
 
 /// Such as "2 of 8 shares are missing: 3, 5".

@@ -235,6 +235,17 @@ impl Session {
         claimed: Claimed,
         subject: &str,
     ) -> Result<Summary> {
+        let summary = self.run_part(verb, claimed, subject).await?;
+        summary.ok_or_else(|| Error::new(Kind::JournalDamaged, "this kind of job has no shares"))
+    }
+
+    /// Like [`Session::run`]; `None` if the plan or a share of a partitioned job is done, and the job is not.
+    pub(super) async fn run_part<V: Verb>(
+        &self,
+        verb: &V,
+        claimed: Claimed,
+        subject: &str,
+    ) -> Result<Option<Summary>> {
         let Claimed {
             folder,
             opened,
@@ -270,10 +281,7 @@ impl Session {
         match outcome {
             Ok(None) => {
                 folder.update_state(|state| part.iter().for_each(|part| part.end(state)))?;
-                Err(Error::new(
-                    Kind::Interrupted,
-                    "the job waits for its other shares",
-                ))
+                Ok(None)
             }
             Ok(Some(summary)) => {
                 let kept = "the work is done, but the report of the job may be missing";
@@ -282,7 +290,7 @@ impl Session {
                     job: folder.id(),
                     summary: &summary,
                 });
-                Ok(summary)
+                Ok(Some(summary))
             }
             Err(error) => Err(self.explain(error, &folder)),
         }

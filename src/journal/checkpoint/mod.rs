@@ -98,9 +98,9 @@ impl Checkpoint {
         &self.home
     }
 
-    /// Keeps the scratch state directory for a week if one of these texts names a file in it.
-    pub fn keep_if_named<'a>(&self, mut texts: impl Iterator<Item = &'a str>) {
-        if texts.any(|text| text.contains(&*self.path().to_string_lossy())) {
+    /// Keeps the scratch state directory for a week if one of these files is in it.
+    pub fn keep_for(&self, mut files: impl Iterator<Item = PathBuf>) {
+        if files.any(|file| file.starts_with(self.path())) {
             self.scratch.keep();
         }
     }
