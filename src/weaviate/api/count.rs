@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
+use crate::sync::erased;
 use crate::weaviate::api::aggregate::{Counted, Ids, is_credible, read_count};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
@@ -69,14 +70,17 @@ impl Client {
     /// The number of objects in each of these tenants. GraphQL is preferred here: it is as fast for many tenants, and
     /// its counts are an independent check of what was read over gRPC.
     pub async fn counts_of(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
-        // The first request shows which methods the server supports.
-        let (first, rest) = tenants.split_at(tenants.len().min(TENANTS_IN_QUERY));
-        let first = self.count_each(name, first).await?;
-        let rest = rest.chunks(TENANTS_IN_QUERY);
-        let rest: Vec<_> = rest.map(|some| self.count_each(name, some)).collect();
-        let rest = stream::iter(rest).buffered(QUERIES_AT_ONCE);
-        let rest: Vec<Vec<u64>> = rest.try_collect().await?;
-        Ok([first, rest.concat()].concat())
+        erased(async move {
+            // The first request shows which methods the server supports.
+            let (first, rest) = tenants.split_at(tenants.len().min(TENANTS_IN_QUERY));
+            let first = self.count_each(name, first).await?;
+            let rest = rest.chunks(TENANTS_IN_QUERY);
+            let rest: Vec<_> = rest.map(|some| self.count_each(name, some)).collect();
+            let rest = stream::iter(rest).buffered(QUERIES_AT_ONCE);
+            let rest: Vec<Vec<u64>> = rest.try_collect().await?;
+            Ok([first, rest.concat()].concat())
+        })
+        .await
     }
 
     /// Returns true once, after objects had to be listed in order to count them, which takes much longer.

@@ -17,6 +17,7 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use crate::error::{Error, Kind, Reaction, Result};
+use crate::sync::erased;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
@@ -67,17 +68,20 @@ impl Client {
     /// Evaluates an error. After a transient error the server may have been restarted. A refusal counts only if the
     /// server is ready.
     pub(in crate::weaviate) async fn believe(&self, error: Error) -> Error {
-        if error.is_transient() {
-            self.is_known_ready.store(false, Ordering::Relaxed);
-            return error;
-        }
-        if error.reaction() != Reaction::Permanent {
-            return error;
-        }
-        if error.kind() == Kind::Unauthorised {
-            return self.unless_key_expired(error).await;
-        }
-        self.expect_ready().await.err().unwrap_or(error)
+        erased(async move {
+            if error.is_transient() {
+                self.is_known_ready.store(false, Ordering::Relaxed);
+                return error;
+            }
+            if error.reaction() != Reaction::Permanent {
+                return error;
+            }
+            if error.kind() == Kind::Unauthorised {
+                return self.unless_key_expired(error).await;
+            }
+            self.expect_ready().await.err().unwrap_or(error)
+        })
+        .await
     }
 }
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use tonic::{Code, Status};
 
 use crate::error::{Error, Result};
+use crate::sync::erased;
 use crate::weaviate::grpc::status::is_unauthorised;
 use crate::weaviate::grpc::{Grpc, Method, Next, Pending};
 use crate::weaviate::http::client::Client;
@@ -18,13 +19,16 @@ impl Client {
         method: Method,
         message: Bytes,
     ) -> Result<Bytes> {
-        if method.patience() == Patience::Write {
-            self.may_write(false)?;
-        }
-        match self.call_with_key(grpc, method, message).await {
-            Ok(reply) => Ok(reply),
-            Err(status) => Err(self.believe(self.refusal(grpc, &status)).await),
-        }
+        erased(async move {
+            if method.patience() == Patience::Write {
+                self.may_write(false)?;
+            }
+            match self.call_with_key(grpc, method, message).await {
+                Ok(reply) => Ok(reply),
+                Err(status) => Err(self.believe(self.refusal(grpc, &status)).await),
+            }
+        })
+        .await
     }
 
     /// Like [`Client::call`]; `None` if the server, or a proxy, does not support the method.

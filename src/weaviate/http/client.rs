@@ -14,7 +14,7 @@ use bytes::{Bytes, BytesMut};
 use reqwest::{Method, StatusCode, header};
 
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, erased};
 use crate::weaviate::api::capabilities::Release;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
@@ -361,17 +361,20 @@ impl Client {
         body: Option<Bytes>,
         patience: Patience,
     ) -> Result<Reply> {
-        self.expect_schema(path).await?;
-        if patience == Patience::Write {
-            self.may_write(method == Method::PUT && path.starts_with("schema/"))?;
-        }
-        match self.send_at_once(method, path, body, patience).await {
-            Ok(reply) if reply.status.is_client_error() => {
-                self.expect_ready().await.map(|()| reply)
+        erased(async move {
+            self.expect_schema(path).await?;
+            if patience == Patience::Write {
+                self.may_write(method == Method::PUT && path.starts_with("schema/"))?;
             }
-            Ok(reply) => Ok(reply),
-            Err(error) => Err(self.believe(error).await),
-        }
+            match self.send_at_once(method, path, body, patience).await {
+                Ok(reply) if reply.status.is_client_error() => {
+                    self.expect_ready().await.map(|()| reply)
+                }
+                Ok(reply) => Ok(reply),
+                Err(error) => Err(self.believe(error).await),
+            }
+        })
+        .await
     }
 
     async fn send_at_once(

@@ -17,7 +17,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Selection, Source};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, erased};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan};
@@ -175,35 +175,40 @@ impl CollectionSource {
         limit: u32,
         mut purpose: Purpose<'_>,
     ) -> Result<ReadPage> {
-        let plan = match purpose {
-            Purpose::Probe(plan) => plan,
-            Purpose::Page(_) => self.plan,
-        };
-        loop {
-            let request = PageRequest {
-                collection: &self.name,
-                tenant,
-                after,
-                limit: limit.min(self.cap.load(Ordering::Relaxed)),
+        erased(async move {
+            let plan = match purpose {
+                Purpose::Probe(plan) => plan,
+                Purpose::Page(_) => self.plan,
             };
-            match self.read(plan, &request, &mut purpose).await {
-                // The server does not publish its maximum page size, so the size is halved until it is accepted. A
-                // page that is smaller for this reason does not prove the end.
-                Err(error)
-                    if error.reaction() == Reaction::TooLarge
-                        && is_capped(&error)
-                        && request.limit > 1 =>
-                {
-                    self.cap.fetch_min(request.limit / 2, Ordering::Relaxed);
+            loop {
+                let request = PageRequest {
+                    collection: &self.name,
+                    tenant,
+                    after,
+                    limit: limit.min(self.cap.load(Ordering::Relaxed)),
+                };
+                match self.read(plan, &request, &mut purpose).await {
+                    // The server does not publish its maximum page size, so the size is halved until it is accepted. A
+                    // page that is smaller for this reason does not prove the end.
+                    Err(error)
+                        if error.reaction() == Reaction::TooLarge
+                            && is_capped(&error)
+                            && request.limit > 1 =>
+                    {
+                        self.cap.fetch_min(request.limit / 2, Ordering::Relaxed);
+                    }
+                    // If gRPC cannot return a single object, REST may be able to.
+                    Err(error)
+                        if is_unreadable(&error) && request.limit == 1 && plan.has_vectors() =>
+                    {
+                        let other = self.read(ReadPlan::Rest, &request, &mut purpose).await;
+                        return other.map_err(|_| error);
+                    }
+                    page => return page,
                 }
-                // If gRPC cannot return a single object, REST may be able to.
-                Err(error) if is_unreadable(&error) && request.limit == 1 && plan.has_vectors() => {
-                    let other = self.read(ReadPlan::Rest, &request, &mut purpose).await;
-                    return other.map_err(|_| error);
-                }
-                page => return page,
             }
-        }
+        })
+        .await
     }
 
     async fn read(

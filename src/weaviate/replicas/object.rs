@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 
 use crate::error::{Error, Result};
 use crate::model::{CollectionName, Key};
+use crate::sync::erased;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
@@ -83,21 +84,24 @@ impl Client {
         &self,
         request: ObjectRequest<'_>,
     ) -> Result<Option<Bytes>> {
-        let Some(collection) = self.replicated.get(request.collection) else {
-            return self.show(request, "").await;
-        };
-        if self.replicas().consistency == Consistency::One
-            && collection.settings().deletes_on_conflict
-        {
-            return self.show_at(Level::One, request).await;
-        }
-        // Nothing is repaired during a block. A quorum could then miss for good a version that the pages show.
-        let level = if collection.is_blocked() {
-            self.highest_level()
-        } else {
-            Level::Quorum
-        };
-        self.decide(&collection, request, level).await
+        erased(async move {
+            let Some(collection) = self.replicated.get(request.collection) else {
+                return self.show(request, "").await;
+            };
+            if self.replicas().consistency == Consistency::One
+                && collection.settings().deletes_on_conflict
+            {
+                return self.show_at(Level::One, request).await;
+            }
+            // Nothing is repaired during a block. A quorum could then miss for good a version that the pages show.
+            let level = if collection.is_blocked() {
+                self.highest_level()
+            } else {
+                Level::Quorum
+            };
+            self.decide(&collection, request, level).await
+        })
+        .await
     }
 
     /// One object with its vectors.

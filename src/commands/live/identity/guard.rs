@@ -19,7 +19,7 @@ use crate::job::JobKind;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::Page;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, erased};
 use crate::weaviate::{Client, Recognise, Role};
 
 /// How long the result of a check is trusted.
@@ -175,8 +175,11 @@ impl Guard {
 
     /// Refuses if the collection is a different one, or can no longer be identified.
     pub async fn check(&self) -> Result<()> {
-        let same = self.look().await?;
-        self.judge(same)
+        erased(async move {
+            let same = self.look().await?;
+            self.judge(same)
+        })
+        .await
     }
 
     /// What the result of a check means for a running job.

@@ -8,6 +8,7 @@ use crate::error::{Reaction, Result};
 use crate::job::Cursor;
 use crate::model::{IdSet, Key, Tenant};
 use crate::pipe::{Budget, Mask, Masked, Page, Reject};
+use crate::sync::erased;
 use crate::weaviate::read::page::ReadPlan;
 use crate::weaviate::read::source::{CollectionSource, collect};
 
@@ -82,40 +83,43 @@ impl CollectionSource {
     }
 
     async fn by_keys(&self, keys: &[Key]) -> Result<Page> {
-        let mut pages = Vec::new();
-        for mut rest in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-            while let Some(Key { tenant, .. }) = rest.first() {
-                let some = &rest[..rest.len().min(self.ids_at_once())];
-                let read =
-                    |plan| Box::pin(self.client.read_these(plan, &self.name, (tenant, some)));
-                let page = match read(self.plan).await {
-                    Err(error) if error.reaction() != Reaction::TooLarge => return Err(error),
-                    Err(_) if some.len() > 1 => {
-                        self.most_ids
-                            .fetch_min(some.len() as u32 / 2, Ordering::Relaxed);
-                        continue;
+        erased(async move {
+            let mut pages = Vec::new();
+            for mut rest in keys.chunk_by(|one, two| one.tenant == two.tenant) {
+                while let Some(Key { tenant, .. }) = rest.first() {
+                    let some = &rest[..rest.len().min(self.ids_at_once())];
+                    let read =
+                        |plan| Box::pin(self.client.read_these(plan, &self.name, (tenant, some)));
+                    let page = match read(self.plan).await {
+                        Err(error) if error.reaction() != Reaction::TooLarge => return Err(error),
+                        Err(_) if some.len() > 1 => {
+                            self.most_ids
+                                .fetch_min(some.len() as u32 / 2, Ordering::Relaxed);
+                            continue;
+                        }
+                        // If gRPC cannot return a single object, REST may be able to.
+                        Err(_) => read(ReadPlan::Rest).await?,
+                        Ok(page) => page,
+                    };
+                    if page.bytes() > BYTES {
+                        let fitting = page.len() * BYTES / page.bytes();
+                        self.most_ids.fetch_min(fitting as u32, Ordering::Relaxed);
                     }
-                    // If gRPC cannot return a single object, REST may be able to.
-                    Err(_) => read(ReadPlan::Rest).await?,
-                    Ok(page) => page,
-                };
-                if page.bytes() > BYTES {
-                    let fitting = page.len() * BYTES / page.bytes();
-                    self.most_ids.fetch_min(fitting as u32, Ordering::Relaxed);
+                    pages.push(page);
+                    rest = &rest[some.len()..];
                 }
-                pages.push(page);
-                rest = &rest[some.len()..];
             }
-        }
-        let bytes = pages.iter().map(|page| page.bytes()).sum();
-        let page = collect(pages, keys.last().cloned(), bytes, false);
-        Ok(match self.plan.has_vectors() {
-            true => page,
-            false => Page {
-                objects: Arc::new(Masked(page.objects, WithoutVectors)),
-                ..page
-            },
+            let bytes = pages.iter().map(|page| page.bytes()).sum();
+            let page = collect(pages, keys.last().cloned(), bytes, false);
+            Ok(match self.plan.has_vectors() {
+                true => page,
+                false => Page {
+                    objects: Arc::new(Masked(page.objects, WithoutVectors)),
+                    ..page
+                },
+            })
         })
+        .await
     }
 
     /// The objects of a batch that was read before. Those that were deleted since then are reported as unreadable, and
