@@ -435,6 +435,7 @@ mod tests {
     use super::*;
     use crate::job::Tuning;
     use crate::journal::{StateDir, StoreKind};
+    use crate::model::CollectionName;
 
     fn earlier(state: &tempfile::TempDir) -> Earlier {
         let spec = Spec {
