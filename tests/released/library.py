@@ -212,12 +212,13 @@ def data_type(key, inner):
                 else:
                     yield f"const _: {typed(member['type']).replace('Self', own)} = {path}::{item['name']};"
         elif not (block["is_negative"] or block["blanket_impl"] or block["trait"]["path"] in UNSTABLE):
-            if block["for"].get("resolved_path", {}).get("id") == key and all(it[0] == "'" for it in names):
-                try:
-                    bound = resolved(block["trait"]).replace("Deserialize<'de>", "DeserializeOwned")
-                    traits.add(bound.replace("'_", "'static"))
-                except Unnamed:
-                    continue
+            if block["for"].get("resolved_path", {}).get("id") != key or any(it[0] != "'" for it in names):
+                continue
+            try:
+                bound = resolved(block["trait"]).replace("Deserialize<'de>", "DeserializeOwned")
+                traits.add(bound.replace("'_", "'static"))
+            except Unnamed:
+                continue
     for bundle, parts in BUNDLES.items():
         if traits.issuperset(parts):
             traits = traits.difference(parts) | {bundle}
