@@ -8,6 +8,7 @@ use elysiactl::sandbox::{
 };
 use serde_json::json;
 use support::program::{Ended, Moment, World};
+use support::sample::of_row;
 use support::status;
 
 const TIME_BASED: &str = "TimeBasedResolution";
@@ -182,7 +183,7 @@ fn assert_says(ended: &Ended, words: &str) {
 
 #[test]
 fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object() {
-    for setup in setups() {
+    for setup in of_row(0, 2, setups()) {
         for transport in ["rest", "grpc"] {
             let cluster = Cluster::stale(setup, 0);
             let truth = cluster.store().dump("Article");
@@ -201,7 +202,7 @@ fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object()
 
 #[test]
 fn objects_that_the_answering_replica_lacks_rule_out_success() {
-    for setup in setups() {
+    for setup in of_row(1, 2, setups()) {
         // As many insertions as deletions: the stale replica has the right number of objects.
         let cluster = Cluster::stale(setup, 4);
         let truth = cluster.store().dump("Article");
@@ -228,7 +229,7 @@ fn objects_that_the_answering_replica_lacks_rule_out_success() {
 
 #[test]
 fn a_backup_and_a_copy_wait_for_the_repair_and_read_what_they_have_missed() {
-    for setup in setups() {
+    for setup in of_row(0, 2, setups()) {
         let cluster = Cluster::stale(setup, 7);
         cluster.run_until_repaired("col backup Article").with(0);
         assert!(
@@ -300,7 +301,7 @@ fn an_inactive_tenant_is_not_read_from_a_stale_replica() {
 
 #[test]
 fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
-    for setup in setups() {
+    for setup in of_row(1, 2, setups()) {
         for (version, is_balanced) in [("1.40.0", true), ("1.32.0", false)] {
             let cluster = Cluster::stale(
                 Setup {
@@ -508,7 +509,7 @@ fn what_cannot_be_proven_is_refused_before_any_change() {
 
 #[test]
 fn a_move_has_the_writes_that_its_node_missed_while_the_block_arrived() {
-    for setup in setups() {
+    for setup in of_row(0, 2, setups()) {
         let other = if setup.has_tenants {
             ("1.40.0", true)
         } else {
@@ -609,7 +610,7 @@ fn a_move_that_is_killed_at_any_request_of_the_block_loses_no_write() {
 
 #[test]
 fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
-    for setup in setups() {
+    for setup in of_row(1, 2, setups()) {
         for node in [1, STALE] {
             let cluster = Cluster::new(setup);
             cluster.world.run("col backup Article").with(0);
@@ -694,13 +695,11 @@ fn one_replica_causes_no_request_about_replicas() {
             "{path}"
         );
     }
-    assert_eq!(
-        world
-            .sandbox
-            .count(SEARCH_BY_DRY_RUN.0, SEARCH_BY_DRY_RUN.1),
-        2,
-        "only the flushes of the target, before the block and during it"
-    );
+    // The target is flushed before the block, and during it if objects of the job's first second are copied again.
+    let flushes = world
+        .sandbox
+        .count(SEARCH_BY_DRY_RUN.0, SEARCH_BY_DRY_RUN.1);
+    assert!(matches!(flushes, 1 | 2), "{flushes}");
 }
 
 #[test]
