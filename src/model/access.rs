@@ -120,6 +120,23 @@ impl AccessRules {
             .collect()
     }
 
+    /// Removes the permissions on a user or a group without a name, and returns them. Servers up to 1.36 cut a name at its
+    /// first `/` when they list it, and every server takes an empty name for `*`.
+    pub fn take_nameless(&mut self) -> Vec<AccessItem> {
+        let is_nameless = |it: &Permission| {
+            let mut patterns = it.scopes.values().flatten();
+            patterns
+                .any(|(what, name)| name.is_empty() && ["group", "users"].contains(&what.as_str()))
+        };
+        let mut taken = Vec::new();
+        for (role, permissions) in &mut self.roles {
+            let nameless = permissions.iter().filter(|it| is_nameless(it));
+            taken.extend(nameless.map(|it| AccessItem::Permission(role.clone(), it.clone())));
+            permissions.retain(|it| !is_nameless(it));
+        }
+        taken
+    }
+
     /// Removes the permissions that name exactly this collection.
     pub fn leave_out(&mut self, collection: &CollectionName) {
         for permissions in self.roles.values_mut() {

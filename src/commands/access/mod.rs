@@ -24,6 +24,7 @@ pub(super) use verb::WithAccess;
 /// The rules that a backup stores. Says how many there are.
 pub(super) async fn for_backup(session: &Session, server: &Server) -> Result<AccessRules> {
     let rules = of_source(session, server).await?;
+    refuse_nameless(session, &mut rules.clone());
     let note = format!(
         "the backup includes {}, {} and {}; it has no keys",
         counted(rules.roles.len() as u64, "role"),
@@ -32,6 +33,17 @@ pub(super) async fn for_backup(session: &Session, server: &Server) -> Result<Acc
     );
     session.reporter.event(&Event::Note(&note));
     Ok(rules)
+}
+
+/// Removes the permissions that a target would widen, with a warning. True if there are any.
+fn refuse_nameless(session: &Session, rules: &mut AccessRules) -> bool {
+    let nameless = rules.take_nameless();
+    for item in &nameless {
+        session.warn(&format!(
+            "{item} cannot be restored or copied: the server does not list a name that begins with `/`, and an empty one means `*`; grant it by hand at the target"
+        ));
+    }
+    !nameless.is_empty()
 }
 
 /// The rules of a server that is only read.

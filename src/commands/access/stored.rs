@@ -70,7 +70,10 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
     let is_own = |run: &RunRecord| archives.iter().any(|archive| has_made(run, archive));
     // An archive has its start in whole seconds.
     let last_own = runs.iter().rposition(is_own);
-    let before = runs.partition_point(|run| run.started <= header.started);
+    let before = runs
+        .iter()
+        .take_while(|run| run.started <= header.started)
+        .count();
     runs.truncate(before.max(last_own.map_or(0, |at| at + 1)));
     for run in runs.iter().rev() {
         let locked =

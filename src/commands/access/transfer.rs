@@ -11,7 +11,7 @@ use tokio::sync::OnceCell;
 
 use crate::archive::Archive;
 use crate::commands::access::key_file::KeyFile;
-use crate::commands::access::{of_server, of_source, stored};
+use crate::commands::access::{of_server, of_source, refuse_nameless, stored};
 use crate::commands::request::{AccessOptions, Request, Work};
 use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{Outcome, Running, Session, is_forbidden, is_refusal};
@@ -85,12 +85,13 @@ impl<'a> Transfer<'a> {
             ));
         }
         wanted.rename(renames);
+        let has_nameless = refuse_nameless(session, &mut wanted);
         Ok(Transfer {
             session,
             client: target.client(Role::Target)?,
             options,
             wanted,
-            is_incomplete: AtomicBool::new(false),
+            is_incomplete: AtomicBool::new(has_nameless),
             applied: OnceCell::new(),
             has_added: AtomicBool::new(false),
         })
@@ -226,7 +227,8 @@ impl<'a> Transfer<'a> {
             ));
         }
         let is_incomplete = !missing.is_empty() || !left_out.is_empty() || !refused.is_empty();
-        self.is_incomplete.store(is_incomplete, Ordering::Relaxed);
+        self.is_incomplete
+            .fetch_or(is_incomplete, Ordering::Relaxed);
         self.report_differences(&there);
         let added = items.iter().filter(|it| !refused.contains(it));
         let added: Vec<&AccessItem> = added.filter(|it| !missing.contains(it)).collect();
