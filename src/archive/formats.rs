@@ -125,7 +125,7 @@ pub(super) fn open(at: &Location, told: &Told) -> Result<Found> {
         };
     }
     match read_head(at) {
-        Ok(Some(head)) if head.features.is_some() => open_version_2(at, head, Envelope::whole),
+        Ok(Some(head)) if head.features.is_some() => open_version_2(at, head),
         Ok(Some(head)) => folder_of(&head.header)?.open_with(at, head),
         Ok(None) => Err(Error::new(
             Kind::Difference,
@@ -136,20 +136,18 @@ pub(super) fn open(at: &Location, told: &Told) -> Result<Found> {
     }
 }
 
-fn envelope(at: &Location, head: Head) -> Result<Envelope> {
+pub(super) fn envelope(at: &Location, head: Head) -> Result<Envelope> {
     let format = folder_of(&head.header)?;
     Envelope::read(at, head, format)
 }
 
-/// Opens a folder of version 2.0 and its base. `check` decides about their envelopes.
-pub(super) fn open_version_2(
-    at: &Location,
-    head: Head,
-    check: fn(Envelope) -> Result<Envelope>,
-) -> Result<Found> {
-    let own = check(envelope(at, head)?)?;
+/// Opens a folder of version 2.0 and its base.
+fn open_version_2(at: &Location, head: Head) -> Result<Found> {
+    let own = envelope(at, head)?.whole()?;
     let open_base = |base: &Base| -> Result<Unlocked> {
-        let opened = check(envelope_of_base(at, base)?).and_then(Envelope::unlock);
+        let opened = envelope_of_base(at, base)?
+            .whole()
+            .and_then(Envelope::unlock);
         opened.map_err(|error| error.within(format_args!("its base `{}`", base.name)))
     };
     let base = own.outline.features.base.clone();

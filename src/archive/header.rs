@@ -66,7 +66,7 @@ pub struct Options {
     pub group: Vec<String>,
     /// The id of the job.
     pub job: String,
-    /// The shard names of the source.
+    /// The shard names of the source. A collection with tenants has hashes instead, each after a `#`.
     pub incarnation: Vec<String>,
     /// The label or the address of the cluster; empty in archives of earlier versions.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -77,6 +77,20 @@ pub struct Options {
     /// The user's note.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub note: String,
+}
+
+impl Options {
+    /// Begins an entry of `incarnation` that is no shard name.
+    pub(crate) const HASH_SIGN: char = '#';
+
+    /// The shard names of the source; empty if they do not identify it.
+    pub(crate) fn shards(&self) -> Vec<String> {
+        let names = self.incarnation.iter();
+        names
+            .filter(|it| !it.starts_with(Self::HASH_SIGN))
+            .cloned()
+            .collect()
+    }
 }
 
 impl Default for Options {

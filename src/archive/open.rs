@@ -158,6 +158,12 @@ impl Archive {
         }
     }
 
+    /// The cluster of an archive that cannot be opened, if its header is left.
+    pub(crate) fn cluster_of_damaged(storage: &Arc<dyn Storage>, key: &str) -> Option<String> {
+        let (header, _) = formats::find_unfinished(&Location::new(storage, key)).ok()??;
+        Some(header.options.cluster)
+    }
+
     pub(super) fn find(storage: Arc<dyn Storage>, key: &str, told: &Told) -> Result<Self> {
         let at = Location::new(&storage, key);
         if !storage.exists(key)? && !formats::is_export(&at)? {

@@ -5,6 +5,7 @@
 //! ones.
 
 mod blocks;
+mod differential;
 mod remains;
 mod secret;
 
@@ -13,25 +14,27 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use blocks::Blocks;
-use remains::{Block, LONGEST, Remains};
+use differential::Doubts;
+use remains::{Block, Remains, read_range, stored};
 use secret::Secret;
 
 use super::encryption::ENDING;
 use super::ends::sink::SinkOptions;
-use super::formats::{Format, find_unfinished, folder_of, open_version_2};
+use super::formats::{Format, find_unfinished, folder_of};
 use super::header::Header;
 use super::layout::document::bytes::read_opening;
 use super::layout::folder::manifest::read_head;
 use super::layout::{Location, Taken, UnitReader};
 use super::open::{Archive, split_path};
 use super::reseal::Copy;
-use super::trailer::{Ending, Frame, TenantState, Trailer};
+use super::trailer::{Ending, TenantState, Trailer};
 use super::unfinished::UnfinishedArchive;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::pipe::Budget;
 use crate::storage::{self, Storage, hurried};
+use crate::sync::Mutex;
 
 const BUDGET: Budget = Budget::of(1000, 2 << 20);
 
@@ -110,6 +113,14 @@ async fn write(
         )),
         None => Some("the archive was salvaged, and any number of objects may be lost".to_owned()),
     });
+    let doubts = *damaged.doubts.lock();
+    unchecked += doubts.unchecked;
+    if doubts.lost_changes > 0 {
+        ending.doubts.push(format!(
+            "{} since the base lost; as many objects may be missing, outdated, or back after their deletion",
+            counted(doubts.lost_changes, "change")
+        ));
+    }
     if unchecked > 0 {
         ending.doubts.push(format!(
             "{} saved without a valid checksum; a value may be damaged",
@@ -133,6 +144,8 @@ struct Damaged {
     blocks: Source,
     /// Set if it is encrypted.
     secret: Option<Secret>,
+    /// About the files of a differential and its base.
+    doubts: Arc<Mutex<Doubts>>,
 }
 
 /// Where the blocks come from.
@@ -157,13 +170,14 @@ impl Damaged {
         let features = head.as_ref().and_then(|head| head.features.clone());
         let encryption = features.and_then(|features| features.encryption);
         let secret = encryption.map(|it| Secret::of(at, it)).transpose()?;
+        let doubts = Arc::default();
         let opened = match head {
             // Its table of contents is of use even if files are missing.
-            Some(head) => Archive::of(at, open_version_2(at, head, Ok)),
+            Some(head) => Archive::of(at, differential::open(at, head, &doubts)),
             None => Archive::open_in(at.storage.clone(), &at.key),
         };
         match opened {
-            Ok(archive) if archive.is_ours() => return Damaged::listed(archive, secret),
+            Ok(archive) if archive.is_ours() => return Damaged::listed(archive, secret, doubts),
             Ok(_) => {
                 let message = "it was written by another program and has no blocks to save";
                 return Err(
@@ -203,7 +217,11 @@ impl Damaged {
         Damaged::unlisted(header, blocks, None)
     }
 
-    fn listed(archive: Archive, secret: Option<Secret>) -> Result<Self> {
+    fn listed(
+        archive: Archive,
+        secret: Option<Secret>,
+        doubts: Arc<Mutex<Doubts>>,
+    ) -> Result<Self> {
         let header = archive.header().clone();
         let at_end = archive
             .trailer()
@@ -218,6 +236,7 @@ impl Damaged {
                 lost: 0,
             },
             secret,
+            doubts,
         })
     }
 
@@ -227,6 +246,7 @@ impl Damaged {
             header,
             blocks,
             secret,
+            doubts: Arc::default(),
         })
     }
 
@@ -276,24 +296,22 @@ impl Damaged {
                     return Ok(None);
                 };
                 *next += 1;
-                match archive.0.units.read(index).and_then(all_of) {
-                    Ok(objects) => Ok(Some(Block::sound(objects))),
+                let block = match archive.0.units.read(index).and_then(all_of) {
+                    Ok(objects) => Block::sound(objects),
                     // A part of a folder may be missing.
-                    Err(error) if matches!(error.kind(), Kind::Difference | Kind::NotFound) => {
-                        let (storage, key) = archive.place();
-                        // Without one of its files, nobody knows which objects in a range of a differential still hold.
-                        let block = match archive.outline().features.base {
-                            Some(_) => Block::sound(Vec::new()),
-                            None => {
-                                let stored = stored(&Location::new(storage, key), frame)?;
-                                self.remains.read(&plain(stored))?
-                            }
-                        };
-                        *lost += frame.count.saturating_sub(block.count());
-                        Ok(Some(block))
+                    Err(error) if !matches!(error.kind(), Kind::Difference | Kind::NotFound) => {
+                        return Err(error);
                     }
-                    Err(error) => Err(error),
-                }
+                    // A range of a differential has no bytes of its own.
+                    Err(_) if archive.outline().features.base.is_some() => Block::default(),
+                    Err(_) => {
+                        let (storage, key) = archive.place();
+                        let stored = stored(&Location::new(storage, key), frame)?;
+                        self.remains.read(&plain(stored))?
+                    }
+                };
+                *lost += frame.count.saturating_sub(block.count());
+                Ok(Some(block))
             }
             Source::Document(blocks) => match blocks.next()? {
                 Some(stored) => self.remains.read(&stored).map(Some),
@@ -342,30 +360,6 @@ impl Damaged {
             ..ending
         }
     }
-}
-
-/// The stored bytes of a block, as many as there are.
-fn stored(at: &Location, frame: &Frame) -> Result<Vec<u8>> {
-    match frame.path.as_str() {
-        "" => {
-            let end = frame.offset.saturating_add(frame.length);
-            read_range(at, &at.key, frame.offset..end)
-        }
-        path => read_range(at, &at.within(path), 0..u64::MAX),
-    }
-}
-
-/// The bytes of a file in this range; none if the file is missing.
-fn read_range(at: &Location, key: &str, range: std::ops::Range<u64>) -> Result<Vec<u8>> {
-    let file = match at.storage.read(key) {
-        Err(error) if error.kind() == Kind::NotFound => return Ok(Vec::new()),
-        file => file?,
-    };
-    let end = range.end.min(file.length()?);
-    let length = end.saturating_sub(range.start).min(LONGEST as u64);
-    let mut bytes = vec![0; length as usize];
-    file.read_exact_at(&mut bytes, range.start)?;
-    Ok(bytes)
 }
 
 fn ending_of(trailer: Trailer) -> Ending {

@@ -127,6 +127,7 @@ impl Archive {
         let is_unread = |file: &&Frame| file.count == 0 || !self.is_readable();
         let mut unread = envelope.files().iter().filter(is_unread);
         let checked = unread.try_for_each(|file| envelope.check(file));
+        let checked = checked.and_then(|()| envelope.check_all_added());
         checked.map_err(|error| error.within(format_args!("`{}`", self.path().display())))
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use secrecy::SecretString;
 
-use super::{Encryption, PrivateKey, decrypt};
+use super::{Encryption, PrivateKey, SCRYPT, decrypt};
 use crate::error::{Error, Kind, Result};
 use crate::storage::read_small_text;
 use crate::sync::Mutex;
@@ -82,7 +82,7 @@ pub(in crate::archive) fn passphrase() -> Result<SecretString> {
 }
 
 /// The index key or archive key with this public half.
-pub(in crate::archive) fn known(public: &str) -> Option<PrivateKey> {
+pub(crate) fn known(public: &str) -> Option<PrivateKey> {
     let keyring = KEYRING.lock();
     let mut others = keyring.others.iter();
     others.find(|key| key.public() == public).cloned()
@@ -109,6 +109,7 @@ fn open_with(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u8>> {
     let with_passphrase = |passphrase| {
         let mut key = age::scrypt::Identity::new(passphrase);
         key.set_max_work_factor(MOST_PASSPHRASE_WORK);
+        let _alone = SCRYPT.lock();
         with(&key)
     };
     let by_key = keys.iter().find_map(|key| with(&key.0));

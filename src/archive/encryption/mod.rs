@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::tenants::tenants_hash;
 use crate::error::{Error, Kind, Result};
+use crate::sync::Mutex;
 
 /// The ending of an encrypted file.
 pub(crate) const ENDING: &str = ".age";
@@ -28,6 +29,9 @@ const KEY_FILE: &str = "key.age";
 
 /// The work of scrypt as a power of two, as in the `age` program: about a second and 256 MB.
 const PASSPHRASE_WORK: u8 = 18;
+
+/// Held while scrypt works, so that its memory is needed only once.
+static SCRYPT: Mutex<()> = Mutex::new(());
 
 const PASSPHRASE: &str = "passphrase ";
 
@@ -73,6 +77,7 @@ impl Recipients {
         }
         let mut recipient = age::scrypt::Recipient::new(keyring::passphrase()?);
         recipient.set_work_factor(PASSPHRASE_WORK);
+        let _alone = SCRYPT.lock();
         encrypt(&[&recipient], plain)
     }
 }

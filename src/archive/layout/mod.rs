@@ -12,7 +12,7 @@
 //! | [`folder::version_2`] | the same in an envelope, also encrypted, or as the difference to a base | yes | yes |
 //! | [`foreign`] | a document that another program wrote | no | yes |
 
-mod differential;
+pub(super) mod differential;
 pub(super) mod document;
 mod encrypted;
 pub(super) mod folder;

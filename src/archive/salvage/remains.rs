@@ -9,8 +9,9 @@ use serde_json::value::RawValue;
 
 use crate::archive::formats::folder_of;
 use crate::archive::header::Header;
-use crate::archive::layout::{Taken, taken};
-use crate::error::Result;
+use crate::archive::layout::{Location, Taken, taken};
+use crate::archive::trailer::Frame;
+use crate::error::{Kind, Result};
 use crate::format::{Codec, Digester, Framing, LineWriter, Lines, Shape, Vectors, decode_damaged};
 use crate::model::{Definition, Key};
 use crate::pipe::{Budget, Buffers, Walk as _};
@@ -91,12 +92,27 @@ impl Remains {
 
     /// The objects that are left in the stored bytes of a block.
     pub fn read(&mut self, stored: &[u8]) -> Result<Block> {
+        block_of(&self.find(stored)?)
+    }
+
+    /// The same in the order of keys. A key outside of the range of the block is damaged.
+    pub fn read_sorted(&mut self, stored: &[u8], frame: &Frame) -> Result<Block> {
+        let (mut found, range) = (
+            self.find(stored)?,
+            frame.first.as_ref().zip(frame.last.as_ref()),
+        );
+        found.retain(|it| range.is_some_and(|(first, last)| first.0 <= it.key && it.key <= last.0));
+        found.sort_by(|one, two| one.key.cmp(&two.key));
+        block_of(&found)
+    }
+
+    fn find(&mut self, stored: &[u8]) -> Result<Vec<Found>> {
         let mut found = Vec::new();
         match self.header.options.format == "parquet" {
             true => self.add_rows(stored, &mut found)?,
             false => self.add_frames(stored, &mut found),
         }
-        block_of(&found)
+        Ok(found)
     }
 
     /// Decodes frame after frame. After a damaged one, the next one is found by its first bytes.
@@ -205,4 +221,28 @@ fn block_of(found: &[Found]) -> Result<Block> {
 
 fn members_of(object: &str) -> Option<BTreeMap<String, &RawValue>> {
     serde_json::from_str(object).ok()
+}
+
+/// The stored bytes of a block, as many as there are.
+pub(super) fn stored(at: &Location, frame: &Frame) -> Result<Vec<u8>> {
+    match frame.path.as_str() {
+        "" => {
+            let end = frame.offset.saturating_add(frame.length);
+            read_range(at, &at.key, frame.offset..end)
+        }
+        path => read_range(at, &at.within(path), 0..u64::MAX),
+    }
+}
+
+/// The bytes of a file in this range; none if the file is missing.
+pub(super) fn read_range(at: &Location, key: &str, range: std::ops::Range<u64>) -> Result<Vec<u8>> {
+    let file = match at.storage.read(key) {
+        Err(error) if error.kind() == Kind::NotFound => return Ok(Vec::new()),
+        file => file?,
+    };
+    let end = range.end.min(file.length()?);
+    let length = end.saturating_sub(range.start).min(LONGEST as u64);
+    let mut bytes = vec![0; length as usize];
+    file.read_exact_at(&mut bytes, range.start)?;
+    Ok(bytes)
 }

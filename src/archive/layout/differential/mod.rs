@@ -11,8 +11,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use interleaved::Interleaved;
-pub(in crate::archive) use streams::SortedParts;
 use streams::{Changed, Deleted, Kept};
+pub(in crate::archive) use streams::{Rescue, SortedParts};
 
 use super::{Taken, UnitReader, Units};
 use crate::archive::trailer::{Frame, Trailer};

@@ -26,6 +26,10 @@ pub(super) fn touched(files: &[Frame], range: &Range) -> std::ops::Range<usize> 
     first..files.partition_point(has_begun).max(first)
 }
 
+/// Reads what is left of a damaged part, in the order of its keys.
+pub(in crate::archive) type Rescue =
+    Box<dyn Fn(&Frame) -> Result<Box<dyn UnitReader>> + Send + Sync>;
+
 /// The parts of an archive in the order of their keys.
 pub(in crate::archive) struct SortedParts {
     /// The name of the archive.
@@ -34,6 +38,8 @@ pub(in crate::archive) struct SortedParts {
     pub(super) frames: Vec<Frame>,
     /// The unit of each frame.
     indexes: Vec<u64>,
+    /// Set if damage is no error.
+    pub rescue: Option<Rescue>,
 }
 
 impl SortedParts {
@@ -47,12 +53,23 @@ impl SortedParts {
             units,
             frames: sorted.iter().map(|(frame, _)| (*frame).clone()).collect(),
             indexes: sorted.iter().map(|(_, index)| *index).collect(),
+            rescue: None,
         }
     }
 
     pub(super) fn check(&self, at: usize) -> Result<()> {
         let checked = self.units.check(self.indexes[at]);
         checked.map_err(|error| self.blame(error, at))
+    }
+
+    fn read(&self, at: usize) -> Result<Box<dyn UnitReader>> {
+        let reader = self.units.read(self.indexes[at]);
+        match (reader.map_err(|error| self.blame(error, at)), &self.rescue) {
+            (Err(error), Some(rescue)) if error.kind() == Kind::Difference => {
+                rescue(&self.frames[at])
+            }
+            (reader, _) => reader,
+        }
     }
 
     fn blame(&self, error: Error, at: usize) -> Error {
@@ -89,8 +106,7 @@ impl PartCursor {
             if at >= touched.end {
                 return Ok(None);
             }
-            let reader = parts.units.read(parts.indexes[at]);
-            self.reader = Some(reader.map_err(|error| parts.blame(error, at))?);
+            self.reader = Some(parts.read(at)?);
             self.next = at + 1;
         }
     }

@@ -26,10 +26,13 @@ use crate::archive::trailer::{Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::storage::small_file::read_bytes;
-use crate::storage::{Local, Storage as _};
+use crate::storage::{Local, Storage};
 
 /// No key file is longer, even for thousands of recipients.
 const LONGEST_KEY_FILE: u64 = 1 << 20;
+
+/// The ending of the file with the checksum of a key file that was added after the seal.
+const CHECKSUM: &str = ".blake3";
 
 /// The seal over `metadata.json` and the manifest up to its seal. The manifest has the checksums of all other files.
 pub(super) fn seal(metadata: &[u8], manifest: &[u8]) -> [u8; 32] {
@@ -50,6 +53,8 @@ pub(crate) struct Envelope {
     pub seal: String,
     pub outline: Outline,
     bytes: u64,
+    /// The added key files that have a checksum.
+    added: Vec<String>,
     /// The first file that is missing or has another length.
     flaw: Option<String>,
     /// True if a subfolder has files that do not count.
@@ -78,6 +83,11 @@ impl Envelope {
         let files = &manifest.outline.integrity.frames;
         let mut found: BTreeMap<String, u64> = at.storage.list(&at.key)?.into_iter().collect();
         let key_files = key_files(found.keys());
+        let added = found.keys().filter_map(|name| name.strip_suffix(CHECKSUM));
+        let added = added
+            .filter(|name| name.starts_with("key-"))
+            .map(str::to_owned)
+            .collect();
         for folder in [format.0.folder(), INDEX, DELETED] {
             if found.remove(folder).is_some() {
                 found.extend(listed(at, folder)?);
@@ -103,6 +113,7 @@ impl Envelope {
                 key_files,
             },
             bytes: parts_bytes(&manifest.outline) + (head.metadata.len() + text.len()) as u64,
+            added,
             flaw,
             has_strays: found.keys().any(|path| path.contains('/')),
             manifest,
@@ -126,6 +137,36 @@ impl Envelope {
 
     pub(in crate::archive) fn check(&self, file: &Frame) -> Result<()> {
         self.stored(file).map(drop)
+    }
+
+    /// Adds a key file and its checksum. `storage` is the destination of the archive.
+    pub fn add(&self, storage: &dyn Storage, name: &str, bytes: &[u8]) -> Result<()> {
+        let (key, hash) = (self.at.within(name), blake3::hash(bytes).to_hex());
+        storage.put(&key, bytes)?;
+        storage.put(&format!("{key}{CHECKSUM}"), hash.as_bytes())
+    }
+
+    /// Compares an added key file with its checksum. Earlier releases wrote none.
+    pub fn check_added(&self, name: &str) -> Result<()> {
+        let read =
+            |name: &str| read_bytes(&*self.at.storage, &self.at.within(name), LONGEST_KEY_FILE);
+        let Some(expected) = read(&format!("{name}{CHECKSUM}"))? else {
+            return Ok(());
+        };
+        if read(name)?.is_some_and(|it| blake3::hash(&it).to_hex().as_bytes() == expected) {
+            return Ok(());
+        }
+        Err(
+            damaged(format!("`{name}` is damaged or missing")).with_hint(format!(
+                "delete it and `{name}{CHECKSUM}`, repeat the rekey, and verify the archive"
+            )),
+        )
+    }
+
+    pub(in crate::archive) fn check_all_added(&self) -> Result<()> {
+        self.added
+            .iter()
+            .try_for_each(|name| self.check_added(name))
     }
 
     /// The stored bytes of a file, with the right checksum.
@@ -163,7 +204,10 @@ impl Envelope {
         let checked = |error| {
             let mut files = self.files().iter();
             let own = files.find(|file| self.outline.key_files.contains(&file.path));
-            own.and_then(|file| self.check(file).err()).unwrap_or(error)
+            let damage = own.and_then(|file| self.check(file).err());
+            damage
+                .or_else(|| self.check_all_added().err())
+                .unwrap_or(error)
         };
         let files = || read_key_files(&self.at);
         keyring::unlock(encryption, files)
@@ -273,6 +317,14 @@ pub(in crate::archive) struct Unlocked {
 }
 
 impl Unlocked {
+    pub fn header(&self) -> &Header {
+        &self.header
+    }
+
+    pub fn key(&self) -> Option<&PrivateKey> {
+        self.key.as_ref()
+    }
+
     fn units(&self, parts: &Arc<Trailer>) -> Box<dyn Units> {
         let (header, plain) = (self.header.clone(), self.envelope.format.clone());
         let format: Arc<dyn PartFormat> = match self.envelope.outline.features.encryption.clone() {
@@ -296,6 +348,15 @@ impl Unlocked {
 
     /// The whole state. A differential needs its `base`.
     pub fn found(self, base: Option<Unlocked>) -> Found {
+        self.found_with(base, |sources| sources)
+    }
+
+    /// The same; `change` may replace how the files of a differential are read.
+    pub fn found_with(
+        self,
+        base: Option<Unlocked>,
+        change: impl FnOnce(Sources) -> Sources,
+    ) -> Found {
         let state = Arc::new(self.contents.state.clone());
         let units = match base {
             None => self.units(&state),
@@ -311,7 +372,7 @@ impl Unlocked {
                         deleted_keys(&envelope.content(&file.path, key.as_ref())?)
                     }),
                 };
-                Box::new(Differential::new(state.clone(), sources))
+                Box::new(Differential::new(state.clone(), change(sources)))
             }
         };
         Enveloped::found(self.envelope, (self.header, state), units, true)

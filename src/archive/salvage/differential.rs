@@ -1,0 +1,90 @@
+//! Opens a differential and its base so that a damaged file costs only the objects that cannot be read in it.
+
+use std::sync::Arc;
+
+use super::remains::{Remains, stored};
+use crate::archive::formats::{envelope, envelope_of_base};
+use crate::archive::layout::differential::{Rescue, Sources};
+use crate::archive::layout::folder::manifest::Head;
+use crate::archive::layout::folder::version_2::Unlocked;
+use crate::archive::layout::{Found, Location, Taken, UnitReader, taken};
+use crate::error::{Error, Kind, Result};
+use crate::format::Lines;
+use crate::pipe::Budget;
+use crate::sync::Mutex;
+
+/// What the damaged files that were read so far leave in doubt.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Doubts {
+    /// The saved objects that no checksum covers.
+    pub unchecked: u64,
+    /// The changes and deletions that are lost, so that the base has the last word about their objects.
+    pub lost_changes: u64,
+}
+
+/// Opens a folder of version 2.0, whatever files it lacks.
+pub(super) fn open(at: &Location, head: Head, doubts: &Arc<Mutex<Doubts>>) -> Result<Found> {
+    let own = envelope(at, head)?;
+    let (base, own) = (own.outline.features.base.clone(), own.unlock()?);
+    let Some(base) = base else {
+        return Ok(own.found(None));
+    };
+    let at_base = Location::new(&at.storage, &base.name);
+    let base = envelope_of_base(at, &base)?.unlock()?;
+    let of_base = rescue(at_base, &base, doubts.clone(), false);
+    let of_changes = rescue(at.clone(), &own, doubts.clone(), true);
+    let doubts = doubts.clone();
+    Ok(own.found_with(Some(base), |mut sources: Sources| {
+        (sources.base.rescue, sources.changed.rescue) = (Some(of_base), Some(of_changes));
+        let read_keys = sources.read_keys;
+        sources.read_keys = Box::new(move |file| match read_keys(file) {
+            Err(error) if error.kind() == Kind::Difference => {
+                doubts.lock().lost_changes += file.count;
+                Ok(Vec::new())
+            }
+            keys => keys,
+        });
+        sources
+    }))
+}
+
+fn rescue(
+    at: Location,
+    archive: &Unlocked,
+    doubts: Arc<Mutex<Doubts>>,
+    has_changes: bool,
+) -> Rescue {
+    let (header, key) = (archive.header().clone(), archive.key().cloned());
+    Box::new(move |frame| {
+        let mut bytes = stored(&at, frame)?;
+        if let Some(key) = &key {
+            // What follows the damage is counted as missing.
+            let _ = key.decrypt(&std::mem::take(&mut bytes), &mut bytes);
+        }
+        let block = Remains::of(&header, &[&header.definition])?.read_sorted(&bytes, frame)?;
+        let mut doubts = doubts.lock();
+        doubts.unchecked += block.unchecked;
+        if has_changes {
+            doubts.lost_changes += frame.count.saturating_sub(block.count());
+        }
+        Ok(Box::new(Rescued(block.objects.into_iter())) as Box<dyn UnitReader>)
+    })
+}
+
+struct Rescued(std::vec::IntoIter<Taken>);
+
+impl UnitReader for Rescued {
+    fn take(&mut self, _: Budget) -> Result<Taken> {
+        Ok(self
+            .0
+            .next()
+            .unwrap_or_else(|| taken(Lines::default(), Vec::new())))
+    }
+
+    fn skip(&mut self, _: u64) -> Result<()> {
+        Err(Error::new(
+            Kind::Failed,
+            "a damaged file is read only from its start",
+        ))
+    }
+}
