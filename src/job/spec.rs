@@ -201,16 +201,27 @@ impl Identity {
         self.target.split(", ").filter(move |_| !is_drill)
     }
 
+    /// The setting of a backup that names its cluster.
+    pub(crate) const CLUSTER_LABEL: &str = "cluster label";
+
+    /// The setting of a backup that only creates objects.
+    pub(crate) const APPEND_ONLY: &str = "destination";
+
     /// True if both jobs have the same verb, source and target, whatever their settings. Only one such job may be
-    /// unfinished.
+    /// unfinished. The label of a cluster is a part of the source.
     pub fn is_about_the_same(&self, other: &Identity) -> bool {
         (self.kind, &self.source, &self.target) == (other.kind, &other.source, &other.target)
+            && self.setting(Self::CLUSTER_LABEL) == other.setting(Self::CLUSTER_LABEL)
     }
 
     /// A key that is equal for two jobs with the same verb, source and target, whatever their settings.
     pub fn key(&self) -> String {
         let mut hasher = blake3::Hasher::new();
-        for part in [&self.kind.to_string(), &self.source, &self.target] {
+        let (kind, label) = (self.kind.to_string(), self.setting(Self::CLUSTER_LABEL));
+        for part in [kind.as_str(), &self.source, &self.target]
+            .into_iter()
+            .chain(label)
+        {
             hasher.update(&(part.len() as u64).to_le_bytes());
             hasher.update(part.as_bytes());
         }

@@ -1,17 +1,112 @@
 //! What a job with `--checkpoint` does besides its work: it finds its earlier runs, takes over from another process, and
 //! writes to a server only while it owns the job.
 
+use std::path::Path;
 use std::sync::Arc;
 
+use crate::archive::encryption::{encrypt_for, keyring};
 use crate::commands::compare::verify::stage;
+use crate::commands::live::lookup;
+use crate::commands::request::{Request, Work};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::{PLANNED, SHARES};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::JobKind;
-use crate::journal::checkpoint::{Hold, is_of_one_log};
+use crate::job::{Identity, JobKind};
+use crate::journal::checkpoint::{Cipher, Hold, KeyName, Keys, is_of_one_log};
 use crate::journal::{Checkpoint, Holder};
+
+/// Encrypts with age, for an index key.
+struct IndexKeys;
+
+impl Cipher for IndexKeys {
+    fn encrypt(&self, key: &KeyName, plain: &[u8]) -> Result<Vec<u8>> {
+        encrypt_for(std::slice::from_ref(&key.public), plain)
+    }
+
+    fn decrypt(&self, KeyName { public, file }: &KeyName, stored: &[u8]) -> Result<Vec<u8>> {
+        let key = keyring::known(public).or_else(|| {
+            let file = Some(Path::new(file)).filter(|it| it.is_file())?;
+            keyring::add_index_key(file).ok()?;
+            keyring::known(public)
+        });
+        let key = key.ok_or_else(|| {
+            Error::new(
+                Kind::Unauthorised,
+                format!("it is encrypted, and its key is not in `{file}`"),
+            )
+            .with_hint(format!(
+                "pass --index-key FILE, with the private key of {public}"
+            ))
+        })?;
+        let mut plain = Vec::new();
+        let decrypted = key.decrypt(stored, &mut plain);
+        decrypted.map_err(|error| error.with_kind(Kind::JournalDamaged))?;
+        Ok(plain)
+    }
+}
+
+/// Lets the checkpoint read encrypted jobs, and encrypt all that it writes with the key in `file`.
+pub(crate) fn use_index_key(
+    checkpoint: &Checkpoint,
+    file: Option<&Path>,
+    starts_jobs: bool,
+) -> Result<()> {
+    let name = |file: &Path| -> Result<KeyName> {
+        let public = keyring::add_index_key(file)?;
+        // Links are not followed: the target of a mounted secret has another path in each pod.
+        let file = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+        Ok(KeyName {
+            public,
+            file: file.display().to_string(),
+        })
+    };
+    checkpoint.use_keys(Keys {
+        cipher: &IndexKeys,
+        own: file.map(name).transpose()?,
+        starts_jobs,
+    });
+    Ok(())
+}
+
+/// Extends what a request promises about its archives to its checkpoint, or warns that it cannot.
+pub(crate) fn protect(session: &Session, request: &Request) -> Result<()> {
+    let Some(checkpoint) = session.state.checkpoint() else {
+        return Ok(());
+    };
+    let (is_encrypted, append_only) = match &request.work {
+        Work::Backup(all) => (
+            all.iter().any(|it| it.encrypt_to.is_some()),
+            all.iter()
+                .find(|it| it.is_append_only)
+                .map(|it| &it.destination),
+        ),
+        Work::Clear(all) => (
+            all.iter().any(|it| it.encrypt_to.is_some()),
+            all.iter()
+                .find(|it| it.is_append_only)
+                .and_then(|it| it.backup_to.as_ref()),
+        ),
+        Work::Restore(all) => (
+            all.iter()
+                .flat_map(|it| &it.opened)
+                .any(|it| it.is_encrypted()),
+            None,
+        ),
+        _ => (false, None),
+    };
+    if let Some(destination) = append_only {
+        checkpoint.append_only_at(lookup::absolute(destination)?.as_ref());
+    }
+    if is_encrypted && !checkpoint.has_key() {
+        session.warn(&format!(
+            "the checkpoint `{}` is not encrypted, and shows definitions, tenants and ids; pass --index-key FILE to encrypt it",
+            checkpoint.place().display()
+        ));
+    }
+    Ok(())
+}
 
 /// Brings the jobs of these logs into the scratch state directory. Returns why some of them cannot be read: a damaged one
 /// must not stop the others, and its own command meets the error again.
@@ -31,6 +126,17 @@ pub(crate) fn guarded(session: &Session, server: &Server) -> Result<Server> {
     let Some(checkpoint) = session.state.checkpoint().cloned() else {
         return Ok(server.clone());
     };
+    // A job that is cancelled has no request.
+    for job in session
+        .state
+        .jobs()?
+        .into_iter()
+        .filter_map(|it| it.state.ok())
+    {
+        if !job.is_done && job.spec.identity.setting(Identity::APPEND_ONLY).is_some() {
+            checkpoint.append_only_at(job.spec.identity.target.as_ref());
+        }
+    }
     let (stop, timeout) = (session.stop.clone(), server.connection.write_timeout);
     let policy = session.context().policy.apart();
     checkpoint.serve(&policy, timeout, Arc::new(move || stop.ask()))?;

@@ -193,7 +193,7 @@ impl<'a> Shares<'a> {
         for index in self.numbers("", "share-").unwrap_or_default() {
             // They only take space until `jobs prune`.
             let data = format!("{}/data", self.log(index));
-            let _ = self.checkpoint.storage().remove(&data);
+            let _ = self.checkpoint.discard(&data);
         }
     }
 

@@ -83,6 +83,7 @@ impl Caller {
             let ran = async {
                 if session.state.checkpoint().is_some() {
                     request.check_for_checkpoint()?;
+                    checkpoint::protect(&session, request)?;
                 }
                 match &request.partition {
                     Some(_) if session.is_dry_run => {

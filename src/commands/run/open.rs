@@ -54,7 +54,10 @@ impl<'a> Run<'a> {
         let client = server.client(Role::Target)?;
         let address = client.address().to_owned();
         let (key, options) = (key(request, &address)?, request.work.hash_of_options()?);
-        let key = named.map_or(key, |run| run.key.clone());
+        let key = match named {
+            Some(run) => run.key.clone(),
+            None => with_label(driver, key, &options)?,
+        };
         named.map_or(Ok(()), |run| check_address(session, run, &address))?;
         let _hold = hold_checkpoint(driver, &key, named.is_none().then_some(&options)).await?;
         let continued = match named {
@@ -307,6 +310,23 @@ fn key(request: &Request, address: &str) -> Result<String> {
         names
     ]);
     Ok(blake3::hash(parts.to_string().as_bytes()).to_hex()[..32].to_owned())
+}
+
+/// Keeps the runs of two clusters with one address apart. An unfinished run of an earlier release keeps its key.
+fn with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
+    let label = match &driver.request.work {
+        Work::Backup(all) => all.first().map_or("", |it| it.labels.cluster.as_str()),
+        _ => "",
+    };
+    if label.is_empty() {
+        return Ok(key);
+    }
+    let mut runs = RunState::all(&driver.session.state)?.into_iter();
+    let last = runs.rfind(|run| run.key == key && run.options == options);
+    if last.is_some_and(|run| run.exit_code != Some(0)) {
+        return Ok(key);
+    }
+    Ok(blake3::hash((key + label).as_bytes()).to_hex()[..32].to_owned())
 }
 
 /// The collections that have no job yet must be those of the run's server, too.

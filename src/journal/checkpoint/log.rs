@@ -438,7 +438,7 @@ impl Log {
         }
         drop(known);
         self.tidy();
-        let remove = |name: &String| shelf.storage().remove(&format!("{data}/{name}"));
+        let remove = |name: &String| shelf.discard(&format!("{data}/{name}"));
         blobs.iter().try_for_each(remove)
     }
 }

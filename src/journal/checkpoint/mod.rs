@@ -5,6 +5,7 @@
 //! seconds at most. An intent, an obligation and a definition are therefore at the destination before their effect, and
 //! every record is a state that a crash could have left on a disk. So a job needs no other way to resume.
 
+mod cipher;
 mod fenced;
 #[cfg(test)]
 mod fuzz_tests;
@@ -18,6 +19,7 @@ mod shelf;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -26,8 +28,9 @@ use super::{Entry, Holder, Process, Store};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::retry::Policy;
-use crate::storage::Storage;
+use crate::storage::{self, Storage};
 use crate::sync::Mutex;
+pub(crate) use cipher::{Cipher, KeyName, Keys};
 use fenced::Fenced;
 pub(crate) use hold::Hold;
 use hold::OnFenced;
@@ -35,10 +38,7 @@ use log::{Common, Log};
 use record::{History, Writer};
 use scratch::Scratch;
 pub(crate) use shares::{Seed, ShareRecord};
-use shelf::Shelf;
-
-/// The folder with the logs of all jobs and runs that are not partitioned.
-const JOBS: &str = "jobs";
+use shelf::{JOBS, Shelf};
 
 /// A checkpoint as one process sees it.
 pub(crate) struct Checkpoint {
@@ -49,6 +49,8 @@ pub(crate) struct Checkpoint {
     logs: Mutex<BTreeMap<String, Arc<Log>>>,
     /// The log of each local folder.
     homes: Mutex<BTreeMap<PathBuf, Arc<Log>>>,
+    /// The logs of unfinished jobs by their keys. Earlier releases left the label of the cluster out of a log's name.
+    unfinished: Mutex<BTreeMap<String, String>>,
     /// If set, the only log, which takes every job.
     focus: Mutex<Option<String>>,
     /// The processes that work on shares of these jobs.
@@ -78,6 +80,7 @@ impl Checkpoint {
             home: home.to_owned(),
             logs: Mutex::default(),
             homes: Mutex::default(),
+            unfinished: Mutex::default(),
             focus: Mutex::default(),
             sharers: Mutex::default(),
             on_fenced: Mutex::default(),
@@ -115,6 +118,37 @@ impl Checkpoint {
         self.common.shelf.storage()
     }
 
+    /// Sets the keys for all that is read and written from now on.
+    pub fn use_keys(&self, keys: Keys) {
+        *self.common.shelf.keys.lock() = Some(keys);
+    }
+
+    /// True if this process has a key for the checkpoint.
+    pub fn has_key(&self) -> bool {
+        self.common.shelf.has_key()
+    }
+
+    /// From now on nothing is deleted or replaced, if the checkpoint lies in this folder or in its bucket.
+    pub fn append_only_at(&self, destination: &Path) {
+        let parts = if storage::is_remote(destination) {
+            2
+        } else {
+            usize::MAX
+        };
+        let protected: PathBuf = destination.components().take(parts).collect();
+        if self.place().starts_with(protected) {
+            self.common
+                .shelf
+                .is_append_only
+                .store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Deletes an object or a folder that nobody needs, unless the place is append-only.
+    pub fn discard(&self, key: &str) -> Result<()> {
+        self.common.shelf.discard(key)
+    }
+
     /// Sets how patient it is from now on, and how long this process's writes to a server may take.
     pub fn serve(
         &self,
@@ -133,7 +167,8 @@ impl Checkpoint {
     /// The name of the log for the jobs or the runs with this key.
     pub fn log_of(&self, key: &str) -> String {
         let focus = self.focus.lock().clone();
-        focus.unwrap_or_else(|| format!("{JOBS}/{key}"))
+        let known = focus.or_else(|| self.unfinished.lock().get(key).cloned());
+        known.unwrap_or_else(|| format!("{JOBS}/{key}"))
     }
 
     /// The name of the log with this job.
@@ -181,6 +216,13 @@ impl Checkpoint {
         if !log.is_held() {
             log.fetch()?;
             self.note_folders(&log);
+            let ids = log.folder_names().into_iter().filter_map(|it| id_of(&it));
+            let jobs = ids.filter_map(|id| read_state(&self.folder_of(&id), &id).ok());
+            for job in jobs.filter(|job| !job.is_done && name.starts_with(JOBS)) {
+                self.unfinished
+                    .lock()
+                    .insert(job.spec.identity.key(), name.to_owned());
+            }
         }
         Ok(())
     }
@@ -359,7 +401,11 @@ impl Checkpoint {
 
 /// True for an error that concerns one log only.
 pub(crate) fn is_of_one_log(error: &Error) -> bool {
-    matches!(error.kind(), Kind::JournalDamaged | Kind::Incompatible)
+    // A store that refuses the credentials has refused the list of the logs already.
+    matches!(
+        error.kind(),
+        Kind::JournalDamaged | Kind::Incompatible | Kind::Unauthorised
+    )
 }
 
 fn id_of(folder: &str) -> Option<JobId> {

@@ -1,6 +1,7 @@
 //! A record of a log: who has written it, and everything that the folders of its jobs hold.
 //!
 //! Stored, it is a line of text, a version, the postcard encoding of head and folders, and the BLAKE3 hash of all that.
+//! In version 2 the folders are encrypted. The head never is, because every process must see who holds the log.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,14 +9,16 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::cipher::KeyName;
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, LaneId, Step};
 use crate::journal::store::record::{decode, encode, other_version};
-use crate::journal::{Holder, Process};
+use crate::journal::{Holder, Process, obligation};
 use crate::model::Key;
 
 const MAGIC: &[u8] = b"elysiactl checkpoint\n";
 const VERSION: u8 = 1;
+const ENCRYPTED: u8 = 2;
 
 /// The folders of a record by their path in a state directory, such as `jobs/7f3c9a1b`.
 pub(super) type Folders = BTreeMap<String, Folder>;
@@ -113,15 +116,44 @@ pub(super) struct Blob {
     pub hash: [u8; 32],
 }
 
+/// The folders of an encrypted record.
+#[derive(Serialize, Deserialize)]
+pub(super) struct EncryptedFolders {
+    pub key: KeyName,
+    /// True if every job is finished and has nothing to undo.
+    pub are_finished: bool,
+    pub stored: Vec<u8>,
+}
+
+impl Folder {
+    pub fn is_finished(&self) -> bool {
+        let is_empty = |it: &Content| matches!(it, Content::Inline(bytes) if obligation::decode(bytes).is_ok_and(|all| all.is_empty()));
+        self.history.is_none() && self.files.get("obligations.json").is_none_or(is_empty)
+    }
+}
+
 pub(super) fn seal(head: &Head, folders: &Folders) -> Result<Vec<u8>> {
-    let mut bytes = [MAGIC, &[VERSION], &encode(&(head, folders))?].concat();
+    seal_as(VERSION, head, folders)
+}
+
+pub(super) fn seal_encrypted(head: &Head, folders: &EncryptedFolders) -> Result<Vec<u8>> {
+    seal_as(ENCRYPTED, head, folders)
+}
+
+fn seal_as(version: u8, head: &Head, folders: &impl Serialize) -> Result<Vec<u8>> {
+    let mut bytes = [MAGIC, &[version], &encode(&(head, folders))?].concat();
     let hash = blake3::hash(&bytes);
     bytes.extend_from_slice(hash.as_bytes());
     Ok(bytes)
 }
 
 /// Refuses bytes that are not this record of this log.
-pub(super) fn unseal(bytes: &[u8], log: &str, number: u64) -> Result<(Head, Folders)> {
+pub(super) fn unseal(
+    bytes: &[u8],
+    log: &str,
+    number: u64,
+    decrypt: impl FnOnce(EncryptedFolders) -> Result<Folders>,
+) -> Result<(Head, Folders)> {
     let damaged = |why: &str| Error::new(Kind::JournalDamaged, why);
     if !bytes.starts_with(MAGIC) {
         return Err(damaged("it is damaged, or another program has written it"));
@@ -131,10 +163,14 @@ pub(super) fn unseal(bytes: &[u8], log: &str, number: u64) -> Result<(Head, Fold
     let (version, body) = sealed
         .and_then(|(sealed, _)| sealed.get(MAGIC.len()..)?.split_first())
         .ok_or_else(|| damaged("it does not match its checksum"))?;
-    if *version != VERSION {
-        return Err(other_version("checkpoints", (*version).into(), VERSION));
-    }
-    let (head, folders): (Head, Folders) = decode(body)?;
+    let (head, folders): (Head, Folders) = match *version {
+        VERSION => decode(body)?,
+        ENCRYPTED => {
+            let (head, folders) = decode(body)?;
+            (head, decrypt(folders)?)
+        }
+        other => return Err(other_version("checkpoints", other.into(), ENCRYPTED)),
+    };
     if head.log != log || head.number != number || number > u64::MAX / 2 {
         return Err(damaged("it belongs to another job"));
     }
@@ -157,6 +193,10 @@ pub(super) fn is_plain(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn unseal(bytes: &[u8], log: &str, number: u64) -> Result<(Head, Folders)> {
+        super::unseal(bytes, log, number, |_| Ok(Folders::new()))
+    }
 
     fn sealed(folder: &str, file: &str) -> Vec<u8> {
         let head = Head {

@@ -1,5 +1,6 @@
 //! The objects of a checkpoint: a folder for each log, with its numbered records and, in `data`, its blobs.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -7,9 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::record::{self, Blob, Content, Folders, Head, Segment};
+use super::cipher::{Cipher, KeyName, Keys};
+use super::record::{self, Blob, Content, EncryptedFolders, Folder, Folders, Head, Segment};
 use crate::error::{Error, IoContext as _, Kind, Result};
-use crate::journal::store::record::decode;
+use crate::journal::store::record::{decode, encode};
 use crate::retry::Policy;
 use crate::storage::small_file::read_bytes;
 use crate::storage::{self, Storage};
@@ -24,12 +26,26 @@ const LONGEST_INLINE: usize = 32 << 10;
 /// How long the check of a lease waits for the store.
 const LOOK: Duration = Duration::from_secs(3);
 
+/// The folder with the logs of all jobs and runs that are not partitioned.
+pub(super) const JOBS: &str = "jobs";
+
+/// The ending of an encrypted blob.
+const ENCRYPTED: &str = ".encrypted";
+
+/// The object with which a process that deletes nothing tries the conditions of a store.
+const PROBE: &str = ".conditions";
+
 pub(super) struct Shelf {
     pub place: PathBuf,
     storage: Mutex<Arc<dyn Storage>>,
     /// The same place, with little patience. Most processes never need it.
     hasty: OnceLock<Arc<dyn Storage>>,
     has_conditions: AtomicBool,
+    /// Set if this process neither deletes nor replaces an object.
+    pub is_append_only: AtomicBool,
+    pub keys: Mutex<Option<Keys>>,
+    /// The key of each job whose last record was encrypted.
+    found_keys: Mutex<BTreeMap<String, KeyName>>,
 }
 
 impl Shelf {
@@ -40,6 +56,9 @@ impl Shelf {
             storage: Mutex::new(storage::open_bare(place, &storage::hurried(), false)?),
             hasty: OnceLock::new(),
             has_conditions: AtomicBool::new(!storage::is_remote(place)),
+            is_append_only: AtomicBool::new(false),
+            keys: Mutex::default(),
+            found_keys: Mutex::default(),
         })
     }
 
@@ -68,10 +87,48 @@ impl Shelf {
 
     /// `None` if there is no such record.
     pub fn read(&self, log: &str, number: u64) -> Result<Option<(Head, Folders)>> {
-        self.read_in(&*self.storage(), log, number)
+        self.read_in(&*self.storage(), log, number, |it| {
+            self.decrypt_folders(log, it)
+        })
     }
 
-    /// Like [`Shelf::read`]; gives up on the store soon.
+    fn decrypt_folders(&self, log: &str, folders: EncryptedFolders) -> Result<Folders> {
+        let starts_jobs = self.keys.lock().as_ref().is_some_and(|it| it.starts_jobs);
+        let is_dispensable = starts_jobs && folders.are_finished && log.starts_with(JOBS);
+        match self.cipher()?.decrypt(&folders.key, &folders.stored) {
+            Err(error) if error.kind() == Kind::Unauthorised && is_dispensable => {
+                Ok(Folders::new())
+            }
+            Err(error) => Err(error),
+            Ok(plain) => {
+                self.found_keys.lock().insert(job_of(log), folders.key);
+                decode(&plain)
+            }
+        }
+    }
+
+    fn cipher(&self) -> Result<&'static dyn Cipher> {
+        let cipher = self.keys.lock().as_ref().map(|it| it.cipher);
+        cipher.ok_or_else(|| Error::new(Kind::Incompatible, "it is encrypted"))
+    }
+
+    /// The key and the encrypted bytes; `None` if the log is in the clear.
+    fn encrypt(&self, log: &str, plain: &[u8]) -> Result<Option<(KeyName, Vec<u8>)>> {
+        let own = self.keys.lock().as_ref().and_then(|it| it.own.clone());
+        let Some(key) = own.or_else(|| self.found_keys.lock().get(&job_of(log)).cloned()) else {
+            return Ok(None);
+        };
+        let stored = self.cipher()?.encrypt(&key, plain)?;
+        Ok(Some((key, stored)))
+    }
+
+    /// True if this process has a key for the checkpoint.
+    pub fn has_key(&self) -> bool {
+        self.keys.lock().as_ref().is_some_and(|it| it.own.is_some())
+            || !self.found_keys.lock().is_empty()
+    }
+
+    /// Like [`Shelf::read`]; needs no key, and gives up on the store soon.
     pub fn glance(&self, log: &str, number: u64) -> Result<Option<Head>> {
         let hasty = match self.hasty.get() {
             Some(hasty) => hasty,
@@ -84,7 +141,9 @@ impl Shelf {
                 self.hasty.get_or_init(|| opened)
             }
         };
-        Ok(self.read_in(&**hasty, log, number)?.map(|it| it.0))
+        Ok(self
+            .read_in(&**hasty, log, number, |_| Ok(Folders::new()))?
+            .map(|it| it.0))
     }
 
     fn read_in(
@@ -92,10 +151,11 @@ impl Shelf {
         storage: &dyn Storage,
         log: &str,
         number: u64,
+        decrypt: impl FnOnce(EncryptedFolders) -> Result<Folders>,
     ) -> Result<Option<(Head, Folders)>> {
         let key = key(log, number);
         let bytes = read_bytes(storage, &key, LONGEST)?;
-        let record = bytes.map(|bytes| record::unseal(&bytes, log, number));
+        let record = bytes.map(|bytes| record::unseal(&bytes, log, number, decrypt));
         record
             .transpose()
             .map_err(|error| self.unusable(log, &key, error))
@@ -104,7 +164,20 @@ impl Shelf {
     /// False if the number is taken.
     pub fn create(&self, head: &Head, folders: &Folders) -> Result<bool> {
         let (storage, key) = (self.storage(), key(&head.log, head.number));
-        let bytes = record::seal(head, folders)?;
+        let bytes = match self.encrypt(&head.log, &encode(folders)?)? {
+            Some((key, stored)) => {
+                let are_finished = folders.values().all(Folder::is_finished);
+                record::seal_encrypted(
+                    head,
+                    &EncryptedFolders {
+                        key,
+                        are_finished,
+                        stored,
+                    },
+                )?
+            }
+            None => record::seal(head, folders)?,
+        };
         if storage::is_remote(&self.place) {
             self.check_conditions()?;
             return storage.create(&key, &bytes);
@@ -130,7 +203,14 @@ impl Shelf {
         if self.has_conditions.load(Ordering::Relaxed) {
             return Ok(());
         }
-        if self.storage().check_writable()?.is_some() {
+        let storage = self.storage();
+        let create = || storage.create(PROBE, uuid::Uuid::new_v4().as_bytes());
+        let ignores_them = if self.is_append_only.load(Ordering::Relaxed) {
+            create()? && create()?
+        } else {
+            storage.check_writable()?.is_some()
+        };
+        if ignores_them {
             let message = format!(
                 "`{}` ignores conditions on writes, so it cannot keep two processes of a job apart",
                 self.place.display()
@@ -144,7 +224,15 @@ impl Shelf {
     }
 
     pub fn remove(&self, log: &str, number: u64) -> Result<()> {
-        self.storage().remove(&key(log, number))
+        self.discard(&key(log, number))
+    }
+
+    /// Deletes an object or a folder that nobody needs, unless the place is append-only.
+    pub fn discard(&self, key: &str) -> Result<()> {
+        if self.is_append_only.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.storage().remove(key)
     }
 
     /// Writes a blob whose name begins with `start`.
@@ -152,7 +240,12 @@ impl Shelf {
         let (storage, folder) = (self.storage(), data(log));
         let key = format!("{folder}/{start}{}", uuid::Uuid::new_v4().simple());
         storage.make_folder(&folder)?;
-        storage.put(&key, bytes)?;
+        let encrypted = self
+            .encrypt(log, bytes)?
+            .map(|it| encode(&it))
+            .transpose()?;
+        let key = key + encrypted.as_ref().map_or("", |_| ENCRYPTED);
+        storage.put(&key, encrypted.as_deref().unwrap_or(bytes))?;
         let hash = *blake3::hash(bytes).as_bytes();
         Ok(Blob { key, hash })
     }
@@ -187,7 +280,15 @@ impl Shelf {
     fn blob(&self, log: &str, Blob { key, hash }: &Blob) -> Result<Vec<u8>> {
         let is_inside = key.split('/').all(record::is_plain);
         let bytes = is_inside.then(|| read_bytes(&*self.storage(), key, LONGEST));
-        let why = match bytes.transpose()?.flatten() {
+        let plain = |stored: Vec<u8>| {
+            if !key.ends_with(ENCRYPTED) {
+                return Ok(stored);
+            }
+            let (name, stored): (KeyName, Vec<u8>) = decode(&stored)?;
+            self.cipher()?.decrypt(&name, &stored)
+        };
+        let bytes = bytes.transpose()?.flatten().map(plain).transpose();
+        let why = match bytes.map_err(|error| self.unusable(log, key, error))? {
             Some(bytes) if blake3::hash(&bytes).as_bytes() == hash => return Ok(bytes),
             Some(_) => "it does not match its checksum",
             None => "it is missing",
@@ -218,4 +319,9 @@ pub(super) fn data(log: &str) -> String {
 
 fn key(log: &str, number: u64) -> String {
     format!("{log}/{number:010}")
+}
+
+/// What the logs of a job and of its shares begin with.
+fn job_of(log: &str) -> String {
+    log.split_inclusive('/').take(2).collect()
 }
