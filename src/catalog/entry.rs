@@ -1,6 +1,6 @@
 //! What is known about an archive without reading its objects, and how users name archives.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Kind, Result};
@@ -84,6 +84,11 @@ impl Entry {
     pub fn is_of_everything(&self) -> bool {
         self.contents == "full" && self.selection.is_empty()
     }
+}
+
+/// True if `time` is so far after `now` that one of the two clocks is wrong.
+pub(crate) fn is_in_future(time: Timestamp, now: Timestamp) -> bool {
+    time.duration_since(now) > SignedDuration::from_hours(1)
 }
 
 /// True for a name that a backup gives to a differential: `_diff_` and then only the numbers of its start.

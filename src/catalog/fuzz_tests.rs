@@ -80,7 +80,7 @@ fn read_file(input: &[u8]) -> bool {
             run.selector.selects("Article"),
             run.attachment(&storage, "access"),
         );
-        run.save(&storage).unwrap();
+        run.clone().save(&storage).unwrap();
     }
     let is_drill = !DrillMark::among(&storage, [DRILL]).unwrap().is_empty();
     let reader = reader_of(&storage, "a", now).unwrap();

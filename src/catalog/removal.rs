@@ -166,6 +166,11 @@ fn fits(written: Result<()>) -> Result<bool> {
 /// The ending of a hidden file beside an archive whose run has made an earlier one of the same collection.
 pub(crate) const REPEATED: &str = "repeated";
 
+/// The name of the file which says that somebody has accepted the loss of what only this archive holds.
+pub(crate) fn accepted_key(archive: &str) -> String {
+    format!(".{archive}.accepted")
+}
+
 /// The mark goes last, so that a crash leaves a trace of what is left.
 fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
@@ -176,6 +181,7 @@ fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
         }
     }
     storage.remove(&Verification::key(archive))?;
+    storage.remove(&accepted_key(archive))?;
     forget_all(storage, archive)?;
     storage.remove(&Mark::key(archive))
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::entry::Entry;
+use super::entry::{Entry, is_in_future};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::storage::Storage;
@@ -32,6 +32,9 @@ pub(crate) struct RunRecord {
     pub id: String,
     #[serde(with = "rfc3339")]
     pub started: Timestamp,
+    /// Its start in Unix microseconds, or more if a run before it had a later start by its clock.
+    #[serde(default)]
+    order: Option<i64>,
     /// The label or the address of the cluster.
     pub cluster: String,
     pub selector: Selector,
@@ -104,6 +107,7 @@ impl RunRecord {
             version: VERSION,
             id: id.to_owned(),
             started,
+            order: None,
             cluster: cluster.to_owned(),
             selector,
             is_partial: false,
@@ -125,20 +129,57 @@ impl RunRecord {
             .is_some_and(|it| it.seal == entry.seal)
     }
 
+    /// Sorts runs as they followed each other, also if a clock was wrong.
+    pub fn order(&self) -> (i64, Timestamp) {
+        let order = match self.order {
+            Some(order) => order,
+            None if is_in_future(self.started, Timestamp::now()) => 0,
+            None => self.started.as_microsecond(),
+        };
+        (order, self.started)
+    }
+
+    /// A resumed run keeps its place. A new one follows the run with the latest start.
+    fn new_order(&self, storage: &dyn Storage) -> Result<i64> {
+        let all = RunFiles::all(storage)?;
+        let known = all
+            .iter()
+            .max_by_key(|it| (it.id == self.id, it.files.first().map(|file| &file.name)));
+        let own = self.started.as_microsecond();
+        match known.map_or(Ok(None), |it| it.read(storage, |_| ())) {
+            Ok(Some(run)) if run.id == self.id => Ok(run.order().0),
+            Ok(Some(run)) => Ok(own.max(run.order().0.saturating_add(1))),
+            Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Err(error),
+            // No command uses a record that it cannot read.
+            _ => Ok(own),
+        }
+    }
+
     /// Writes the record as a new file: the commit mark if it has an end.
-    pub fn save(&self, storage: &dyn Storage) -> Result<()> {
+    pub fn save(&mut self, storage: &dyn Storage) -> Result<()> {
+        if self.order.is_none() {
+            self.order = Some(self.new_order(storage)?);
+        }
         let kind = self.end.map_or(START, |_| END);
         self.add_file(storage, kind, &to_bytes(self)?).map(drop)
     }
 
-    /// Writes a further file of the run. It counts once the record is saved.
+    /// Writes a further file of the run, and reads it back. It counts once the record is saved.
     pub fn attach(&mut self, storage: &dyn Storage, kind: &str, bytes: &[u8]) -> Result<()> {
         let attachment = Attachment {
             file: self.add_file(storage, kind, bytes)?,
             blake3: blake3::hash(bytes).to_hex().to_string(),
         };
         self.attachments.insert(kind.to_owned(), attachment);
-        Ok(())
+        self.check_attachments(storage)
+    }
+
+    /// Compares its further files with their checksums.
+    pub fn check_attachments(&self, storage: &dyn Storage) -> Result<()> {
+        let mut kinds = self.attachments.keys();
+        let checked = kinds.try_for_each(|kind| self.attachment(storage, kind).map(drop));
+        checked
+            .map_err(|error| error.within(format_args!("the roles and users of run {}", self.id)))
     }
 
     /// The content of a further file; `None` if the run has none of this kind.
@@ -215,6 +256,13 @@ impl RunFiles {
             RunFiles { id, files }
         };
         Ok(by_id.into_iter().map(sorted).collect())
+    }
+
+    /// False if the run has only written a start and an end.
+    pub fn may_have_attachments(&self) -> bool {
+        self.files
+            .iter()
+            .any(|file| !file.is_record || file.number > 2)
     }
 
     /// The last record that can be read. `ignore` gets the key of each later one.

@@ -24,6 +24,9 @@ pub struct Verification {
     /// True if this or an earlier verification has decrypted the archive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_decrypted: bool,
+    /// True if it differs from its collection although its checksums are correct.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_intact: bool,
 }
 
 impl Verification {
@@ -36,6 +39,7 @@ impl Verification {
             is_good,
             differs_from_source: false,
             is_decrypted: false,
+            is_intact: false,
         }
     }
 

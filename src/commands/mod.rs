@@ -44,7 +44,7 @@ pub use compare::diff::{
 pub(crate) use compare::diff::{diff_clusters, verify_cluster};
 pub use compare::verify::archive::{reseal, salvage, verify};
 pub use demo::demo;
-pub(crate) use driver::checkpoint::fetch;
+pub(crate) use driver::checkpoint::{fetch, use_index_key};
 pub(crate) use driver::partitioned::{
     add_up_shares, delete_empty_logs, log_of_whole, logs_of_wholes,
 };
@@ -58,7 +58,7 @@ pub use inventory::{
     Verdict, check_fresh, find_archives, find_exactly, latest_archives, list_archives, plan_prune,
     prune, show_archive,
 };
-pub(crate) use inventory::{details_at, outline_at, rekey};
+pub(crate) use inventory::{accept_losses, details_at, outline_at, rekey};
 pub use live::health::health;
 pub use live::identity::as_source as state_at_source;
 pub use live::lookup::hint_for;

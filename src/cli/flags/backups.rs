@@ -145,6 +145,9 @@ pub(crate) struct BackupsPruneArgs {
         "keep_last", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "keep_within", "keep_tags",
     ])]
     pub retire: bool,
+    /// Accept the loss of objects since this archive, so that later prunes may delete it; deletes nothing
+    #[arg(long, value_name = "ID", conflicts_with = "retire")]
+    pub accept_loss: Vec<String>,
 }
 
 /// Try out the last archives: restore, compare, search and delete them

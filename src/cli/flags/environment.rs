@@ -19,6 +19,7 @@ pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
     "force",
     "repair",
     "retire",
+    "accept-loss",
     "same-cluster",
     "restart",
     "moved",

@@ -282,6 +282,11 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     }
     let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
     let Some(first) = stale.first() else {
+        if let Some(damage) = found.iter().find_map(|it| it.damage.clone()) {
+            return Err(
+                Error::new(Kind::Difference, damage).with_hint("back up again with --with-access")
+            );
+        }
         return drills.check(&found, now).map(|()| Done::default());
     };
     let (name, age) = (
@@ -341,6 +346,9 @@ fn fresh_cells(checked: &CheckedCollection, now: Timestamp) -> Vec<String> {
 }
 
 async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
+    if !args.accept_loss.is_empty() {
+        return accept_losses(run, args).await;
+    }
     // The jobs are only read, and their disk may be the one that is full.
     let session = run.plain_session(StateDir::look(&run.state_dir()?), GRACE)?;
     let request = PruneRequest {
@@ -365,6 +373,19 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     let judged = plan.verdicts.len();
     let pruned = pruned(&session, request, plan).await?;
     run.show_pruned(&pruned, judged, true)?;
+    Ok(Done::default())
+}
+
+async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
+    let mut session = run.looking_session()?;
+    session.is_dry_run = args.dry_run;
+    let (from, wanted) = (destination(&args.scope.from)?, args.accept_loss.clone());
+    let verb = if args.dry_run { "could" } else { "may" };
+    for file in apart(move || commands::accept_losses(&session, &from, &wanted)).await? {
+        run.screen.event(&Event::Note(&format!(
+            "later prunes {verb} delete `{file}`"
+        )));
+    }
     Ok(Done::default())
 }
 

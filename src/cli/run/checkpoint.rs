@@ -1,6 +1,6 @@
 //! `--checkpoint` and `--partition`: opens the checkpoint of a command line, and fetches the jobs that the command needs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,7 +30,19 @@ impl JobPlace {
             false => home.join("scratch"),
         };
         let opened = Checkpoint::open(place.as_ref(), &home, &scratch);
-        opened.map(|checkpoint| JobPlace(Some(checkpoint)))
+        let place = JobPlace(Some(opened?));
+        place.use_key(line, None)?;
+        Ok(place)
+    }
+
+    /// Gives the checkpoint the typed index key, or else that of the profile.
+    pub fn use_key(&self, line: &CommandLine, of_profile: Option<&Path>) -> Result<()> {
+        let Some(checkpoint) = &self.0 else {
+            return Ok(());
+        };
+        let typed = line.command.place().and_then(|it| it.index_key.as_deref());
+        let starts_jobs = !matches!(line.command, Command::Jobs(_));
+        commands::use_index_key(checkpoint, typed.or(of_profile), starts_jobs)
     }
 
     /// The state directory that has the folders of the jobs.

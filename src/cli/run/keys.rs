@@ -44,7 +44,10 @@ impl Run {
             return Ok(());
         };
         // A mistake in the profile is reported by a command that connects.
-        load(&over(typed, self.profile().unwrap_or_default().keys))
+        let settings = over(typed, self.profile().unwrap_or_default().keys);
+        load(&settings)?;
+        self.place
+            .use_key(&self.line, settings.index_key.as_deref())
     }
 
     /// Who can decrypt new archives; `None` if no key is configured.
@@ -61,7 +64,7 @@ impl Run {
         }
         if keys.is_empty() && settings.passphrase_file.is_none() {
             let message = "--index-key is for encrypted archives";
-            return match typed.index_key.is_some() {
+            return match typed.index_key.is_some() && self.place.0.is_none() {
                 true => Err(Error::new(Kind::Usage, message).with_hint("pass --encrypt-to, too")),
                 false => Ok(None),
             };

@@ -14,6 +14,7 @@ use crate::commands::backup::facts::{BackupFacts, Census, Created};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::lineage::{open_base, workspace};
 use crate::commands::backup::stream::Stream;
+use crate::commands::backup::traits::TRAITS;
 use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, SERVER_VERSION};
 use crate::commands::live::identity::replicas;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
@@ -58,7 +59,8 @@ impl Backup<'_> {
             true => self.of_opening(self.opening(&header)?)?,
             false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
         };
-        for number in 1..=MOST_IN_A_SECOND {
+        let first = self.lease.as_ref().map_or(1, |lease| lease.first_number);
+        for number in (first..=MOST_IN_A_SECOND).chain(1..first) {
             let draft = draft.clone().numbered(number);
             // An earlier try may have chosen this name and created the archive.
             let is_free = match ARCHIVE.of(&state)? {
@@ -155,6 +157,11 @@ impl Backup<'_> {
             .collect();
         header.options.job = self.state.job.to_string();
         header.options.incarnation = self.state.incarnation.clone().unwrap_or_default();
+        let traits = TRAITS.of(&self.state)?.unwrap_or_default();
+        header
+            .options
+            .incarnation
+            .extend(traits.split_whitespace().map(str::to_owned));
         // Every run must create the same header, also after the server has moved.
         let address = CLUSTER.of(&self.state)?.unwrap_or_default();
         self.request.labels.write(&mut header.options, &address);

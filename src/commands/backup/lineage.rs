@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::encryption::Recipients;
 use crate::archive::{Archive, Base, BaseIndex, Format, Workspace, tenants_hash};
 use crate::catalog::is_differential;
-use crate::commands::inventory::{Archived, Listing, Status};
+use crate::commands::inventory::{Archived, Listing};
 use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, Differential, EncryptTo};
 use crate::commands::session::Session;
@@ -90,7 +90,9 @@ impl Lineage {
         if let Some(differential) = &request.differential {
             let series = series(request, origin, lineage.recipients.as_ref());
             let found = match last_base(&earlier, &series, differential) {
-                _ if origin.reads_again => Err("objects were missed in the last try".to_owned()),
+                Ok(_) if origin.reads_again => {
+                    Err("objects were missed in the last try".to_owned())
+                }
                 Ok(base) => describe_base(storage, base, origin)?,
                 Err(why) => Err(why),
             };
@@ -272,7 +274,7 @@ fn last_base<'a>(
             .base
             .is_some_and(|it| it.name == *name)
     };
-    match related.find(|it| it.status() == Status::Bad && (*it == base || is_on_it(it))) {
+    match related.find(|it| it.has_failed() && (*it == base || is_on_it(it))) {
         Some(bad) => Err(format!("`{}` has failed a verification", bad.entry.file)),
         None => Ok(base),
     }
@@ -292,7 +294,7 @@ fn describe_base(
         files: 0,
     };
     Ok(open_base(storage, &base)?.and_then(|archive| {
-        let then = &archive.header().options.incarnation;
+        let then = archive.header().options.shards();
         let is_shared = |shard: &String| origin.shards.contains(shard);
         if !then.is_empty() && !origin.shards.is_empty() && !then.iter().any(is_shared) {
             return Err("the collection was created again".to_owned());

@@ -22,6 +22,7 @@ mod request;
 mod shares;
 mod stream;
 mod tenants;
+mod traits;
 mod verb;
 mod versions;
 
@@ -305,6 +306,7 @@ impl Operation for BackupOperation<'_> {
             session,
             storage: &self.storage,
             collection: &request.collection,
+            label: &request.labels.cluster,
         };
         lease.clear().await
     }
@@ -362,6 +364,7 @@ impl Operation for BackupOperation<'_> {
         };
         new.create(self.identity.clone(), fill, |state| {
             state.incarnation = Some(seen.incarnation.shards.clone());
+            traits::note(state, self.session, client.address(), seen, &marks);
             seen.note_selection(state);
             request::note_wishes(request, state);
             if *reads_again {
@@ -510,8 +513,7 @@ async fn take_lease(
         return Ok((claimed, None));
     }
     let archive = ARCHIVE.of(state)?;
-    let (name, job) = (&request.collection, &state.job);
-    match Lease::take(session, storage, name, job, archive.as_ref()).await {
+    match Lease::take(session, storage, request, &state.job, archive.as_ref()).await {
         Ok(lease) => Ok((claimed, Some(lease))),
         Err(error) => {
             let folder = Arc::into_inner(claimed.folder).filter(|_| !claimed.is_resumed);

@@ -25,9 +25,9 @@ pub enum Status {
     Verified,
     /// It holds every object.
     Complete,
-    /// It lacks objects.
+    /// It lacks objects, or differed from its collection.
     Incomplete,
-    /// The last verification found damage or a difference.
+    /// The last verification found damage.
     Bad,
 }
 
@@ -55,9 +55,15 @@ impl Archived {
         Ok(found.map(|archive| entry(&archive)))
     }
 
+    /// True if its last verification found damage or a difference.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.verification.as_ref().is_some_and(|it| !it.is_good)
+    }
+
     /// Its state.
     pub fn status(&self) -> Status {
         match &self.verification {
+            Some(found) if found.is_intact => Status::Incomplete,
             Some(found) if !found.is_good => Status::Bad,
             _ if !self.entry.is_complete => Status::Incomplete,
             Some(_) => Status::Verified,

@@ -10,9 +10,10 @@ use jiff::Timestamp;
 
 use crate::catalog::{Entry, RunMember, RunRecord};
 use crate::commands::inventory::archived::{Archived, entry_at, stamp_of};
+use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::{Listing, none_at};
 use crate::commands::inventory::runs::{BySeal, Remains, Runs, current};
-use crate::commands::inventory::{Scope, open, record};
+use crate::commands::inventory::{Scope, open, quoted, quoted_path, record};
 use crate::commands::session::Session;
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
@@ -71,8 +72,20 @@ pub(crate) fn choose_archives(
     choice: &ArchiveChoice,
 ) -> Result<ChosenArchives> {
     let storage = open(from, &session.context().policy)?;
-    let runs = Runs::read(session, &*storage, choice.scope.cluster.as_deref())?;
+    let mut runs = Runs::read(session, &*storage, choice.scope.cluster.as_deref())?;
     let mut listing = Listing::read(&storage)?;
+    // No run has followed these, whatever their dates say.
+    for member in current(runs.whole(), |_| true)
+        .iter()
+        .flat_map(|run| &run.collections)
+    {
+        if let Some(saved) = &member.archive {
+            listing.misdated.remove(&saved.file);
+        }
+    }
+    if matches!(choice.point, RestorePoint::At(_)) {
+        runs.0.sort_by_key(|run| run.started);
+    }
     listing.warn(session);
     for (name, error) in &listing.unreadable {
         if error.kind() == Kind::Difference && !session.is_dry_run {
@@ -98,6 +111,9 @@ pub(crate) fn choose_archives(
         collections: Vec::new(),
         ..choice.scope.clone()
     })?;
+    for group in GroupHistory::all(&listing, &*storage, Timestamp::now()) {
+        group.warn_of_sources(session);
+    }
     let (run, until) = match &choice.point {
         RestorePoint::Latest => (None, None),
         RestorePoint::Run(id) if id == "latest" => (
@@ -309,7 +325,7 @@ impl Chooser<'_> {
                 newest.selector
             ));
         }
-        if let Some(run) = open.first().filter(|it| it.started > chosen.started) {
+        if let Some(run) = open.first().filter(|it| it.order() > chosen.order()) {
             let why = until.map_or("has not ended".to_owned(), |it| {
                 format!("had not ended at {it}")
             });
@@ -328,7 +344,7 @@ impl Chooser<'_> {
         };
         !self.selector.has_pattern()
             && usable(listing, run, name).any(|entry| {
-                entry.timestamp < until
+                listing.has_ended_before(entry, until)
                     && entry.timestamp > run.started
                     && !self.runs.0.iter().any(|run| run.has(entry))
             })
@@ -487,18 +503,9 @@ pub(crate) fn minute(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M").to_string()
 }
 
-/// A word for a shell.
-pub(crate) fn quoted(word: &str) -> String {
-    shlex::try_quote(word).map_or_else(|_| word.to_owned(), Into::into)
-}
-
 /// The flag that names this archive, for a printed command that may run in any folder.
 pub(in crate::commands) fn use_archive(path: &Path) -> String {
-    let absolute = std::path::absolute(path)
-        .ok()
-        .filter(|_| !storage::is_remote(path));
-    let path = absolute.as_deref().unwrap_or(path);
-    format!(" --use-archive {}", quoted(&path.to_string_lossy()))
+    format!(" --use-archive {}", quoted_path(path))
 }
 
 /// Names the flags that help if a collection has no single last archive.

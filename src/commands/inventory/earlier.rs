@@ -38,7 +38,7 @@ pub(crate) enum Baseline {
 
 impl Shrinkage {
     /// `earlier` are the good archives of the same group, newest first.
-    pub(super) fn of(
+    fn of(
         later: &Entry,
         mut earlier: impl Iterator<Item = Entry>,
         baseline: Baseline,
@@ -168,12 +168,23 @@ pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<
     let folder = Folder::read(session, folder_of(path)).ok()?;
     let older = match entry_at(&folder.storage, path) {
         Ok(later) => folder.of_group_before(&later, usize::MAX).next()?,
-        // Only its name tells what it has held.
+        // Only its name tells what it has held, and perhaps its header where that came from.
         Err(_) => {
             let name = path.file_name()?.to_str()?;
             let (collection, _) = split_name(name)?;
-            let mut earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
-            earlier.find(Entry::is_of_everything)?
+            let earlier = folder.before(collection, stamp_of(name, collection)?, usize::MAX);
+            let mut earlier = earlier.filter(Entry::is_of_everything);
+            match Archive::cluster_of_damaged(&folder.storage, name) {
+                Some(cluster) => earlier.find(|it| it.cluster == cluster)?,
+                None => {
+                    let last = earlier.next()?;
+                    let has_label = !last.cluster.is_empty() && !last.cluster.contains("://");
+                    let is_alone = earlier
+                        .take(MOST_OPENED)
+                        .all(|it| it.cluster == last.cluster);
+                    (is_alone && !has_label).then_some(last)?
+                }
+            }
         }
     };
     let path = folder.storage.path(&older.file);

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
-use crate::catalog::{Entry, RunMember, RunRecord};
+use crate::catalog::{Entry, RunMember, RunRecord, is_in_future};
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::choice::describe;
-use crate::commands::inventory::earlier::{Baseline, Shrinkage};
+use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::{Listing, none_at};
 use crate::commands::inventory::runs::{Runs, current};
 use crate::commands::inventory::{Scope, open};
@@ -17,9 +17,6 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::model::Selector;
-
-/// An archive from the future says that a clock is wrong, so that its age is unknown.
-const SKEW: SignedDuration = SignedDuration::from_hours(1);
 
 /// The last good archive of a collection.
 #[derive(Clone, Debug)]
@@ -39,6 +36,8 @@ pub(crate) struct CheckedCollection {
     pub freshness: Freshness,
     /// The id of the last run that has meant it, if there is no good archive from that run or from a later time.
     pub missed_by: Option<String>,
+    /// The damage in the roles and users of that run.
+    pub damage: Option<String>,
 }
 
 /// The last good archive of each collection and cluster, and whether it is at most `max_age` old at the time `now`.
@@ -66,7 +65,7 @@ pub(crate) fn check_collections(
     let runs = Runs::read(session, &*storage, scope.cluster.as_deref())?;
     let is_recent = |start: Timestamp| {
         let age = now.duration_since(start);
-        age >= -SKEW && (age.is_negative() || age.unsigned_abs() <= max_age)
+        !is_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
     };
     let over = runs_that_are_over(session, &runs, is_recent);
     let mut listing = Listing::read(&storage)?;
@@ -92,6 +91,19 @@ pub(crate) fn check_collections(
         .check_cluster(scope.cluster.as_deref())
         .map_err(as_stale)?;
     listing.narrow(scope).map_err(as_stale)?;
+    for group in GroupHistory::all(&listing, &*storage, now) {
+        group.warn_of_sources(session);
+        group.warn_of_losses(session);
+    }
+    let mut damage = BTreeMap::new();
+    for run in current(over.iter().copied(), |_| true) {
+        match run.check_attachments(&*storage) {
+            Err(error) if error.kind() == Kind::Difference => {
+                drop(damage.insert(&run.id, error.to_string()))
+            }
+            checked => checked?,
+        }
+    }
     let mut all = good_archives(listing.archives);
     for run in current(runs.whole(), |_| true) {
         // The archives of an old run may have been retired.
@@ -110,10 +122,15 @@ pub(crate) fn check_collections(
         );
     }
     let judge = |((collection, cluster), mut archives): ((String, String), Vec<Archived>)| {
+        // An archive from the future does not hide a recent one.
+        let recent = archives
+            .iter()
+            .rposition(|it| is_recent(it.entry.timestamp));
+        archives.truncate(recent.map_or(usize::MAX, |at| at + 1));
         let last = archives.pop();
         let entry = last.as_ref().map(|it| &it.entry);
         if let Some(entry) = entry {
-            warn_of_losses(session, &runs, entry, archives);
+            warn_if_vanished(session, &runs, entry);
         }
         let meant = over
             .iter()
@@ -122,6 +139,7 @@ pub(crate) fn check_collections(
         let is_fresh = missed.is_none() && entry.is_some_and(|it| is_recent(it.timestamp));
         CheckedCollection {
             missed_by: missed.map(|run| run.id.clone()),
+            damage: meant.and_then(|run| damage.get(&run.id).cloned()),
             freshness: Freshness {
                 collection,
                 cluster,
@@ -177,12 +195,7 @@ fn good_archives(archives: Vec<Archived>) -> BTreeMap<(String, String), Vec<Arch
     all
 }
 
-/// Warns if the collection has lost most of its objects, or has vanished from the server.
-fn warn_of_losses(session: &Session, runs: &Runs, last: &Entry, earlier: Vec<Archived>) {
-    let earlier = earlier.into_iter().rev().map(|it| it.entry);
-    if let Some(shrinkage) = Shrinkage::of(last, earlier, Baseline::LastWithObjects) {
-        session.warn(&shrinkage.to_string());
-    }
+fn warn_if_vanished(session: &Session, runs: &Runs, last: &Entry) {
     if let Some(run) = runs.vanished_before(last) {
         let name = &last.collection;
         session.warn(&format!(

@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use jiff::Timestamp;
+
 use crate::archive::{Archive, Outline, short_name};
 use crate::catalog::{self, DrillMark, Entry, Verification};
-use crate::commands::inventory::archived::{Archived, Status, entry, split_name, stamp, stamp_of};
+use crate::commands::inventory::archived::{Archived, entry, split_name, stamp, stamp_of};
 use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
 use crate::count::some_of;
@@ -36,6 +38,25 @@ pub struct Listing {
     pub(super) outlines: Outlines,
     /// The differentials whose base is missing or damaged, each with a warning.
     orphans: Vec<String>,
+    /// By the names of the archives that were opened.
+    origins: BTreeMap<String, Origin>,
+    /// The names of the archives whose start lies in the future.
+    pub(super) misdated: BTreeSet<String>,
+}
+
+/// What the header of an archive says beyond its entry.
+struct Origin {
+    traits: Vec<String>,
+    finished: Option<Timestamp>,
+}
+
+impl Origin {
+    fn of(archive: &Archive) -> Self {
+        Origin {
+            traits: archive.header().options.incarnation.clone(),
+            finished: archive.header().finished,
+        }
+    }
 }
 
 /// The outlines of the archives of version 2.0, by their names.
@@ -80,36 +101,45 @@ impl Listing {
         let is_deleted: BTreeSet<String> = catalog::leftovers(names.keys().map(String::as_str))
             .into_iter()
             .collect();
-        let look = |(name, length): (&str, u64)| -> Result<Option<(Archived, Outline)>> {
-            let known = known.get(name).filter(|entry| is_as_known(entry, length));
-            let entry = match known.filter(|_| !is_deleted.contains(name)) {
-                Some(entry) => Some(((*entry).clone(), Outline::default())),
-                None => Archive::find_ours(storage, name)?.map(|it| (entry(&it), it.outline())),
-            };
-            let Some((entry, outline)) = entry else {
-                let reports = Staging::of(&**storage, name).reports();
-                let was_finished = reports.iter().any(|key| names.contains_key(key));
-                return match was_finished && !is_deleted.contains(name) {
-                    true => Err(unrecognisable(&storage.path(name))),
-                    false => Ok(None),
+        let look =
+            |(name, length): (&str, u64)| -> Result<Option<(Archived, Outline, Option<Origin>)>> {
+                let known = known.get(name).filter(|entry| is_as_known(entry, length));
+                let entry = match known.filter(|_| !is_deleted.contains(name)) {
+                    Some(entry) => Some(((*entry).clone(), Outline::default(), None)),
+                    None => Archive::find_ours(storage, name)?
+                        .map(|it| (entry(&it), it.outline(), Some(Origin::of(&it)))),
                 };
+                let Some((entry, outline, origin)) = entry else {
+                    let reports = Staging::of(&**storage, name).reports();
+                    let was_finished = reports.iter().any(|key| names.contains_key(key));
+                    return match was_finished && !is_deleted.contains(name) {
+                        true => Err(unrecognisable(&storage.path(name))),
+                        false => Ok(None),
+                    };
+                };
+                let is_verified = names.contains_key(&Verification::key(name));
+                let verification = match is_verified {
+                    true => Verification::of(&**storage, name, &entry.seal)?,
+                    false => None,
+                };
+                let archived = Archived {
+                    entry,
+                    verification,
+                };
+                Ok(Some((archived, outline, origin)))
             };
-            let is_verified = names.contains_key(&Verification::key(name));
-            let verification = match is_verified {
-                true => Verification::of(&**storage, name, &entry.seal)?,
-                false => None,
-            };
-            let archived = Archived {
-                entry,
-                verification,
-            };
-            Ok(Some((archived, outline)))
-        };
         let mut listing = Listing::default();
         for (place, outcome) in in_parallel(&**storage, &shown, look) {
             match outcome {
                 Ok(None) => {}
-                Ok(Some((archived, outline))) => {
+                Ok(Some((archived, outline, origin))) => {
+                    let Entry {
+                        file, timestamp, ..
+                    } = &archived.entry;
+                    listing.origins.extend(origin.map(|it| (file.clone(), it)));
+                    if catalog::is_in_future(*timestamp, Timestamp::now()) {
+                        listing.misdated.insert(file.clone());
+                    }
                     if outline != Outline::default() {
                         listing
                             .outlines
@@ -145,9 +175,20 @@ impl Listing {
         outline.cloned().unwrap_or_default()
     }
 
+    /// What identifies the source of an archive; empty if nothing does.
+    pub(super) fn traits(&self, entry: &Entry) -> &[String] {
+        self.origins.get(&entry.file).map_or(&[], |it| &it.traits)
+    }
+
+    /// True if the backup ended before this time, so that it holds no later write.
+    pub(super) fn has_ended_before(&self, entry: &Entry, time: Timestamp) -> bool {
+        let finished = self.origins.get(&entry.file).and_then(|it| it.finished);
+        finished.unwrap_or(entry.timestamp) < time
+    }
+
     /// A differential without a sound base lacks objects.
     fn find_orphans(&mut self) {
-        let sound = self.archives.iter().filter(|it| it.status() != Status::Bad);
+        let sound = self.archives.iter().filter(|it| !it.has_failed());
         let sound = sound.map(|it| (it.entry.file.clone(), it.entry.seal.clone()));
         let sound: BTreeMap<String, String> = sound.collect();
         for Archived { entry, .. } in &mut self.archives {
@@ -196,9 +237,11 @@ impl Listing {
             .retain(|(file, _)| split_name(file).is_none_or(|it| is_kept(it.0)));
     }
 
-    /// Leaves out the archives that were started at this time or later.
-    pub(super) fn keep_before(&mut self, time: jiff::Timestamp) {
-        self.archives.retain(|it| it.entry.timestamp < time);
+    /// Leaves out the archives that had not ended before this time.
+    pub(super) fn keep_before(&mut self, time: Timestamp) {
+        let mut archives = std::mem::take(&mut self.archives);
+        archives.retain(|it| self.has_ended_before(&it.entry, time));
+        self.archives = archives;
         let limit = stamp(time);
         self.unreadable
             .retain(|(file, _)| split_name(file).is_none_or(|it| *it.1 < *limit));
@@ -285,7 +328,14 @@ impl Listing {
         let entries: Vec<Entry> = self.archives.iter().map(|it| it.entry.clone()).collect();
         let good = self.archives.iter().filter(|it| it.status().is_good());
         let good: BTreeSet<&str> = good.map(|it| it.entry.file.as_str()).collect();
-        let is_good = |entry: &Entry| good.contains(entry.file.as_str());
+        let is_misdated = |entry: &Entry| self.misdated.contains(&entry.file);
+        let is_dated = |it: &&Entry| good.contains(it.file.as_str()) && !is_misdated(it);
+        // An archive from the future would be the last one until that time has come.
+        let is_good = |entry: &Entry| {
+            let mut dated = entries.iter().filter(is_dated);
+            good.contains(entry.file.as_str())
+                && !(is_misdated(entry) && dated.any(|it| it.group() == entry.group()))
+        };
         let file = catalog::select(&entries, wanted, is_good)?.file.clone();
         let chosen = self.archives.iter().find(|it| it.entry.file == file);
         let chosen = chosen.ok_or_else(|| Error::new(Kind::NotFound, "the archive is missing"))?;
@@ -295,10 +345,13 @@ impl Listing {
         if wanted.starts_with("latest")
             && let Some(newer) = self.archives.iter().rfind(is_newer)
         {
+            let why = match newer.status() {
+                status if status.is_good() => "dated in the future; a clock is wrong",
+                status => status.name(),
+            };
             session.warn(&format!(
-                "`{file}` is used, because the newer `{}` is {}",
-                newer.entry.file,
-                newer.status().name()
+                "`{file}` is used, because the newer `{}` is {why}",
+                newer.entry.file
             ));
         }
         if wanted.starts_with("latest") && wanted != file {
@@ -384,11 +437,13 @@ pub(in crate::commands) fn in_parallel<T: Copy + Sync, R: Send>(
     found
 }
 
-/// `backups ls`: the archives at a destination. Reads the catalogue file, opens the archives that it lacks, and corrects
-/// it.
+/// `backups ls`: the archives at a destination. Reads the catalogue file, opens the folders and the documents that it
+/// lacks, and corrects it.
 pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Listing> {
     let storage = open(from, &session.context().policy)?;
-    let known = catalog::cached(&*storage)?;
+    let mut known = catalog::cached(&*storage)?;
+    // Only a look into a folder shows whether it has lost a file.
+    known.retain(|entry| entry.format == "json");
     let mut listing = Listing::with(&storage, &known, |_| true)?;
     let mut entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
     // An entry cannot express their features.

@@ -8,6 +8,7 @@ mod choice;
 mod details;
 mod earlier;
 mod fresh;
+mod history;
 pub(super) mod listing;
 mod protected;
 mod prune;
@@ -28,7 +29,7 @@ pub use archived::{Archived, Status};
 pub use choice::latest_archives;
 pub(super) use choice::use_archive;
 pub(crate) use choice::{
-    ArchiveChoice, ChosenArchives, RestorePoint, SAME_COMMAND, choose_archives, minute, quoted,
+    ArchiveChoice, ChosenArchives, RestorePoint, SAME_COMMAND, choose_archives, minute,
     replace_archives,
 };
 pub(crate) use details::{details_at, outline_at};
@@ -36,6 +37,7 @@ pub(super) use earlier::next_older;
 pub(crate) use earlier::{Baseline, Shrinkage, warn_of_shrinkage};
 pub(crate) use fresh::{CheckedCollection, check_collections};
 pub use fresh::{Freshness, check_fresh};
+pub(crate) use history::accept_losses;
 pub(crate) use listing::list_drills;
 pub use listing::{Listing, find_archives, find_exactly, list_archives, show_archive};
 pub(crate) use prune::plan_retirement;
@@ -64,4 +66,17 @@ fn open(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
         .with_hint("pass the folder of the archives with --from"));
     }
     Ok(storage)
+}
+
+/// A word for a shell.
+pub(crate) fn quoted(word: &str) -> String {
+    shlex::try_quote(word).map_or_else(|_| word.to_owned(), Into::into)
+}
+
+/// A path for a printed command that may run in any folder.
+fn quoted_path(path: &Path) -> String {
+    let absolute = std::path::absolute(path)
+        .ok()
+        .filter(|_| !storage::is_remote(path));
+    quoted(&absolute.as_deref().unwrap_or(path).to_string_lossy())
 }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal};
 use crate::commands::inventory::archived::{Archived, Status};
+use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::{Listing, in_parallel};
 use crate::commands::inventory::runs::prune_runs;
 use crate::commands::inventory::{Scope, open, protected};
@@ -113,7 +114,13 @@ fn plan(
             .retain(|it| groups.contains(&it.entry.group()));
     }
     let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
-    for tag in &request.policy.tags {
+    // A nightly backup names its tags before any archive has them.
+    for tag in request
+        .policy
+        .tags
+        .iter()
+        .filter(|_| request.groups_of.is_empty())
+    {
         if !listing
             .archives
             .iter()
@@ -137,53 +144,42 @@ fn judge(
     storage: &dyn Storage,
     request: &PruneRequest,
     policy: Option<&Policy>,
-    Listing {
+    listing: Listing,
+    now: Timestamp,
+) -> Result<Vec<Verdict>> {
+    let unjudged = |it: &Archived| {
+        if it.entry.has_given_name() {
+            Fate::Deleted
+        } else {
+            Fate::Renamed
+        }
+    };
+    let mut fates: Vec<Fate> = listing.archives.iter().map(unjudged).collect();
+    if let Some(policy) = policy {
+        for group in GroupHistory::all(&listing, storage, now) {
+            group.warn_of_sources(session);
+            let mut held = group.held(session);
+            for places in group.of_each_source() {
+                keep_by_policy(&listing, &places, policy, &mut fates);
+                held.extend(protected::for_their_keys(
+                    &listing.archives,
+                    &places,
+                    &listing.outlines,
+                ));
+            }
+            for (at, why) in held {
+                if fates[at] == Fate::Deleted {
+                    fates[at] = Fate::Needed(why);
+                }
+            }
+        }
+    }
+    let Listing {
         archives,
-        names,
         outlines,
         unreadable,
         ..
-    }: Listing,
-    now: Timestamp,
-) -> Result<Vec<Verdict>> {
-    let is_repeat =
-        |it: &Archived| names.contains_key(&format!(".{}.{}", it.entry.file, catalog::REPEATED));
-    let mut groups: BTreeMap<Group, Vec<usize>> = BTreeMap::new();
-    let mut fates = vec![Fate::Renamed; archives.len()];
-    for (at, archived) in archives.iter().enumerate() {
-        if archived.entry.has_given_name() {
-            groups.entry(archived.entry.group()).or_default().push(at);
-            fates[at] = Fate::Deleted;
-        }
-    }
-    for places in groups.values() {
-        let Some(policy) = policy else { break };
-        let group = places.iter().map(|at| candidate(&archives[*at]));
-        let complete = places
-            .iter()
-            .map(|at| &archives[*at])
-            .filter(|it| it.status().is_good());
-        let policy = Policy {
-            last: archives_of_last_runs(policy.last, complete.rev().map(is_repeat)),
-            ..policy.clone()
-        };
-        let reasons = policy.reasons(&group.collect::<Vec<_>>());
-        for (at, why) in places.iter().zip(reasons) {
-            if !why.is_empty() {
-                fates[*at] = Fate::Kept(why);
-            }
-        }
-        if let Some(at) =
-            last_with_objects(&archives, places).filter(|at| fates[*at] == Fate::Deleted)
-        {
-            fates[at] = Fate::Needed("newer archives are empty".to_owned());
-        }
-        for (at, why) in protected::for_their_keys(&archives, places, &outlines) {
-            if fates[at] == Fate::Deleted {
-                fates[at] = Fate::Needed(why);
-            }
-        }
-    }
+    } = listing;
     let jobs = Jobs::unfinished(session)?;
     let used = catalog::used(storage)?;
     for (archived, fate) in archives.iter().zip(&mut fates) {
@@ -224,6 +220,26 @@ fn judge(
         .collect())
 }
 
+/// Applies the policy to the archives at `places`, which can replace each other.
+fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &mut [Fate]) {
+    let is_repeat = |it: &Archived| {
+        let mark = format!(".{}.{}", it.entry.file, catalog::REPEATED);
+        listing.names.contains_key(&mark)
+    };
+    let archives = places.iter().map(|at| &listing.archives[*at]);
+    let complete = archives.clone().filter(|it| it.status().is_good());
+    let policy = Policy {
+        last: archives_of_last_runs(policy.last, complete.rev().map(is_repeat)),
+        ..policy.clone()
+    };
+    let reasons = policy.reasons(&archives.map(candidate).collect::<Vec<_>>());
+    for (at, why) in places.iter().zip(reasons) {
+        if !why.is_empty() {
+            fates[*at] = Fate::Kept(why);
+        }
+    }
+}
+
 /// A versioned bucket would accept the deletion of a locked archive, hide it, and free nothing.
 fn keep_locked(
     storage: &dyn Storage,
@@ -254,17 +270,6 @@ fn archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool>) -> 
         }
     }
     count
-}
-
-/// The place of the last complete archive of a group that has objects. Its collection may have been emptied by mistake.
-fn last_with_objects(archives: &[Archived], places: &[usize]) -> Option<usize> {
-    let has_objects =
-        |at: &usize| archives[*at].status().is_good() && archives[*at].entry.object_count > 0;
-    places
-        .iter()
-        .copied()
-        .filter(has_objects)
-        .max_by_key(|at| archives[*at].entry.timestamp)
 }
 
 fn candidate(archived: &Archived) -> Candidate {

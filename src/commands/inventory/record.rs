@@ -1,6 +1,8 @@
 //! Writes what `backups` reads later: the result of a verification, and the entry of a new archive.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 
@@ -8,7 +10,7 @@ use crate::archive::Archive;
 use crate::catalog::{self, Entry, Verification};
 use crate::commands::inventory::archived::entry;
 use crate::error::{Kind, Result};
-use crate::storage::{self, hurried};
+use crate::storage::{self, Storage, hurried};
 
 /// Records the result of a verification beside one of our archives.
 pub(in crate::commands) fn verified(archive: &Archive, is_good: bool) -> Result<()> {
@@ -28,31 +30,83 @@ pub(in crate::commands) fn verified_with(
     if !archive.is_ours() {
         return Ok(());
     }
-    if !is_good {
+    if is_good {
+        clear_base(archive)?;
+    } else {
         blame_base(archive)?;
     }
-    let (storage, name) = archive.place();
-    let earlier = Verification::of(&**storage, name, archive.hash())?;
-    if earlier.as_ref().is_some_and(|it| it.differs_from_source) {
-        return Ok(());
-    }
+    let earlier = last(archive)?;
+    let differs = earlier.as_ref().is_some_and(|it| it.differs_from_source);
     let is_decrypted = is_decrypted || earlier.is_some_and(|it| it.is_decrypted());
-    let found = Verification::new(archive.hash(), is_good, Timestamp::now());
-    found.decrypted(is_decrypted).save(&**storage, name)
+    save(
+        archive,
+        &result(archive, is_good, differs).decrypted(is_decrypted),
+    )
 }
 
-/// Records that a new archive differs from its collection.
+/// Records that a new archive has failed its verification: it is damaged, or differs from its collection.
 pub(in crate::commands) fn differs(archive: &Archive) -> Result<()> {
-    blame_base(archive)?;
+    if is_damaged(archive) {
+        return verified(archive, false);
+    }
+    save(archive, &result(archive, true, true))
+}
+
+/// Removes the mark of an intact archive that once differed from its collection, and now equals it.
+pub(in crate::commands) fn equals_source(archive: &Archive) -> Result<()> {
+    match last(archive)?.filter(|it| it.is_intact) {
+        Some(earlier) => save(
+            archive,
+            &result(archive, true, false).decrypted(earlier.is_decrypted()),
+        ),
+        None => Ok(()),
+    }
+}
+
+fn last(archive: &Archive) -> Result<Option<Verification>> {
     let (storage, name) = archive.place();
-    let mut found = Verification::new(archive.hash(), false, Timestamp::now());
-    found.differs_from_source = true;
-    found.save(&**storage, name)
+    Verification::of(&**storage, name, archive.hash())
+}
+
+fn result(archive: &Archive, is_intact: bool, differs: bool) -> Verification {
+    let mut found = Verification::new(archive.hash(), is_intact && !differs, Timestamp::now());
+    (found.differs_from_source, found.is_intact) = (differs, is_intact && differs);
+    found
+}
+
+fn save(archive: &Archive, found: &Verification) -> Result<()> {
+    found.save(&*storage_with_mode(archive)?, archive.place().1)
+}
+
+/// The destination of an archive, where new files get the mode of that archive.
+pub(in crate::commands) fn storage_with_mode(archive: &Archive) -> Result<Arc<dyn Storage>> {
+    let (storage, _) = archive.place();
+    match std::fs::metadata(archive.path()) {
+        Ok(about) if about.mode() & 0o040 != 0 => {
+            storage::open_for_group(&storage.path(""), &hurried())
+        }
+        _ => Ok(storage.clone()),
+    }
+}
+
+fn is_damaged(archive: &Archive) -> bool {
+    archive
+        .verify()
+        .is_err_and(|it| it.kind() == Kind::Difference)
+}
+
+/// Removes the mark of a base that was damaged and has been repaired.
+fn clear_base(archive: &Archive) -> Result<()> {
+    match archive.base()? {
+        Some(base) if last(&base)?.is_some_and(|it| !it.is_good) && base.verify().is_ok() => {
+            verified(&base, true)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The base of a damaged differential, if the damage is there. No other differential of it would help.
 pub(in crate::commands) fn damaged_base(archive: &Archive) -> Option<Archive> {
-    let is_damaged = |base: &Archive| base.verify().is_err_and(|it| it.kind() == Kind::Difference);
     archive.base().ok().flatten().filter(is_damaged)
 }
 

@@ -1,6 +1,6 @@
 //! `backups rekey`: lets further keys open encrypted archives.
 //!
-//! It adds one key file to each archive, outside of the checksums. Nothing else is read or changed, so the keys that opened
+//! It adds one key file to each archive, with a checksum of its own. Nothing else is changed, so the keys that opened
 //! an archive before still do.
 
 use std::path::{Path, PathBuf};
@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use crate::archive::Archive;
 use crate::archive::encryption::Recipients;
 use crate::commands::inventory::listing::{Listing, none_at};
-use crate::commands::inventory::{Scope, open};
+use crate::commands::inventory::{Scope, open, record};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 
-/// An encrypted archive, and whether it has got a key file. It gets none if it has one for the recipients.
+/// An encrypted archive, and whether it has got a key file. It gets none if it has an intact one for the recipients.
 pub(crate) type Rekeyed = (PathBuf, Result<bool>);
 
 /// Adds a key file for `recipients` to the encrypted archives in the scope. A dry run only opens their keys.
@@ -30,17 +30,19 @@ pub(crate) fn rekey(
     listing.narrow(scope)?;
     let add = |file: &str| {
         session.stop.check()?;
-        let archive = Archive::find_ours(&storage, file)?;
-        let envelope = archive.as_ref().and_then(Archive::envelope);
-        let Some(key) = envelope.map(|it| it.key()).transpose()?.flatten() else {
-            return Err(Error::new(
-                Kind::NotFound,
-                "the archive was deleted meanwhile",
-            ));
-        };
+        let gone = || Error::new(Kind::NotFound, "the archive was deleted meanwhile");
+        let archive = Archive::find_ours(&storage, file)?.ok_or_else(gone)?;
+        let (envelope, name) = (archive.envelope().ok_or_else(gone)?, recipients.key_file());
+        if envelope.outline.key_files.contains(&name) {
+            match envelope.check_added(&name) {
+                Err(error) if error.kind() == Kind::Difference => {}
+                checked => return checked.map(|()| false),
+            }
+        }
+        let key = envelope.key()?.ok_or_else(gone)?;
         if !session.is_dry_run {
-            let name = format!("{file}/{}", recipients.key_file());
-            storage.put(&name, &key.wrapped_for(recipients)?)?;
+            let storage = record::storage_with_mode(&archive)?;
+            envelope.add(&*storage, &name, &key.wrapped_for(recipients)?)?;
         }
         Ok(true)
     };
@@ -48,8 +50,7 @@ pub(crate) fn rekey(
     for archived in &listing.archives {
         let (file, outline) = (&archived.entry.file, listing.outline(archived));
         if let Some(encryption) = outline.features.encryption {
-            let has_key = encryption.recipients == *recipients
-                || outline.key_files.contains(&recipients.key_file());
+            let has_key = encryption.recipients == *recipients;
             rekeyed.push((
                 storage.path(file),
                 if has_key { Ok(false) } else { add(file) },

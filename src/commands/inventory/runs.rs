@@ -5,8 +5,9 @@ use std::path::Path;
 
 use jiff::SignedDuration;
 
+use crate::archive::Archive;
 use crate::catalog::{self, Entry, RunFiles, RunMember, RunRecord};
-use crate::commands::inventory::archived::{Archived, Status};
+use crate::commands::inventory::archived::{Archived, entry};
 use crate::commands::inventory::listing::{Listing, in_parallel, list_archives};
 use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
@@ -42,7 +43,7 @@ impl Runs {
             }
         }
         all.retain(|run| cluster.is_none_or(|cluster| run.cluster == cluster));
-        all.sort_by_key(|run| run.started);
+        all.sort_by_key(RunRecord::order);
         Ok(Runs(all))
     }
 
@@ -55,7 +56,7 @@ impl Runs {
     pub fn is_before(&self, entry: &Entry, run: &RunRecord) -> bool {
         // An archive has its start in whole seconds.
         let is_earlier = entry.timestamp.as_second() < run.started.as_second();
-        let mut earlier = self.0.iter().take_while(|it| it.started < run.started);
+        let mut earlier = self.0.iter().take_while(|it| it.id != run.id);
         !run.has(entry) && (is_earlier || earlier.any(|it| it.has(entry)))
     }
 
@@ -94,6 +95,21 @@ pub(super) fn current<'a>(
     found
 }
 
+/// Checks the roles and users that were stored with this archive.
+pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
+    if !archive.is_ours() {
+        return Ok(());
+    }
+    let (storage, entry) = (&**archive.place().0, entry(archive));
+    // An archive can be used alone, by somebody who may read nothing beside it.
+    let all = RunFiles::all(storage).unwrap_or_default();
+    let all: Vec<&RunFiles> = all.iter().filter(|it| it.may_have_attachments()).collect();
+    let runs = in_parallel(storage, &all, |files| files.read(storage, |_| ()));
+    let mut runs = runs.into_iter().filter_map(|(_, run)| run.ok().flatten());
+    let own = runs.find(|run| run.has(&entry));
+    own.map_or(Ok(()), |run| run.check_attachments(storage))
+}
+
 /// What has become of one collection of a run.
 #[derive(Clone, Debug)]
 pub(crate) enum Remains {
@@ -124,7 +140,7 @@ impl Remains {
 
     pub fn is_damaged(&self) -> bool {
         match self {
-            Remains::Archive(archived) => archived.status() == Status::Bad,
+            Remains::Archive(archived) => archived.has_failed(),
             other => matches!(other, Remains::Unreadable),
         }
     }

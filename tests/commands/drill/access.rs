@@ -232,3 +232,41 @@ fn a_job_that_its_target_refuses_adds_no_user() {
         .with(14);
     assert_eq!(target.store().key_of("shop"), None);
 }
+
+#[test]
+fn a_permission_on_a_group_without_a_name_is_refused() {
+    let (source, target) = (with_roles(), with_roles());
+    source.store().fill("Article", 3, 4, 1);
+    let on = |group: &str| json!({"action": "read_groups", "groups": {"group": group, "groupType": "oidc"}});
+    post(
+        &source,
+        "authz/roles",
+        &json!({"name": "lead", "permissions": [on(""), on("team")]}),
+    );
+    let says = "cannot be restored or copied";
+    assert_says(
+        &source
+            .run("col backup Article -o out --with-access")
+            .with(0),
+        says,
+    );
+    assert_says(&target.run(&restore(&source)).with(3), says);
+    let found = diff(&source, &target, "Article");
+    assert!(
+        found.contains("group ``") && !found.contains("team"),
+        "{found}"
+    );
+}
+
+#[test]
+fn damage_in_the_file_of_roles_fails_a_verification_and_a_check() {
+    let world = source();
+    let mut files = std::fs::read_dir(world.at("out/.runs"))
+        .unwrap()
+        .map(|it| it.unwrap().path());
+    let file = files.find(|it| it.to_string_lossy().ends_with("access.json"));
+    std::fs::write(file.unwrap(), "{}").unwrap();
+    for words in ["col verify latest --from out", "backups check --from out"] {
+        assert_says(&world.run(words).with(13), "the roles and users of run");
+    }
+}

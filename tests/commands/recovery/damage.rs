@@ -82,7 +82,7 @@ fn a_merge_is_finished_by_its_printed_command() {
 fn an_archive_that_cannot_be_opened_is_no_longer_listed_as_verified() {
     let world = after_two_nights(plain(&["A", "B"]));
     flip(&newest(&world, "B").join("manifest.json"));
-    assert_eq!(statuses(&world, "B"), "verified verified");
+    assert_eq!(statuses(&world, "B"), "verified");
     let by_path = format!(
         "col restore {} {}",
         newest(&world, "A").display(),

@@ -1,7 +1,9 @@
 //! The morning after: runs at the destination, the choice of archives, recovery from damage, and the runbook.
 
 mod choice;
+mod clocks;
 mod damage;
+mod last_copies;
 mod runbook;
 mod runs;
 mod shop;

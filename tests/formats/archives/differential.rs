@@ -10,7 +10,7 @@ use support::program::World;
 use super::*;
 
 /// A world with a base of objects that are older than it.
-fn with_base(flags: &str) -> (World, PathBuf) {
+pub fn with_base(flags: &str) -> (World, PathBuf) {
     let world = World::with(100);
     world.store().advance_clock(Duration::from_secs(5));
     let base = world
@@ -102,15 +102,13 @@ fn objects_that_were_written_just_before_the_base_are_compared_and_not_stored() 
 }
 
 #[test]
-fn only_a_comparison_of_contents_finds_a_change_without_a_new_time() {
+fn a_sample_and_a_comparison_of_contents_find_a_change_without_a_new_time() {
     let (world, _) = with_base("");
     rewrite(world.store(), &world.store().dump(ARTICLE)[3], "silent", 0);
-    assert_says(&world.run(NIGHT).with(0), "0 objects stored");
     let made = world.run(&format!("{NIGHT} --compare content")).with(0);
     assert_says(&made, "1 object stored");
     assert!(restored(&world, &made.path(), "") == world.store().dump(ARTICLE));
-    world.run(&format!("{NIGHT} --verify")).with(13);
-    assert_becomes_full(&world, "", "has failed a verification");
+    assert_becomes_full(&world, "", "changed without a new update time");
 }
 
 #[test]
@@ -162,7 +160,7 @@ fn a_base_that_is_gone_lacks_a_part_or_was_replaced_is_noticed_before_any_write(
 }
 
 #[test]
-fn damage_in_a_base_is_found_and_costs_only_the_ranges_that_it_touches() {
+fn damage_in_a_base_is_found_and_costs_only_the_objects_in_its_file() {
     let (world, base) = with_base("");
     change(world.store(), 1);
     let path = world.run(NIGHT).with(0).path();
@@ -174,6 +172,7 @@ fn damage_in_a_base_is_found_and_costs_only_the_ranges_that_it_touches() {
         .run(&format!("col verify {}", path.display()))
         .with(13);
     assert_says(&found, &format!("{}/objects/part-", name_of(&base)));
+    std::fs::remove_file(&files_below(&world.path().join(&base).join("objects"))[2]).unwrap();
     world
         .run(&format!("col verify {} --salvage s", path.display()))
         .with(3);
@@ -183,7 +182,7 @@ fn damage_in_a_base_is_found_and_costs_only_the_ranges_that_it_touches() {
     );
     other.run(&format!("col restore {}/{saved}", world.at("s")));
     let (now, saved) = (world.store().dump(ARTICLE), other.store().dump(ARTICLE));
-    assert!((50..102).contains(&saved.len()) && saved.iter().all(|it| now.contains(it)));
+    assert!((86..102).contains(&saved.len()) && saved.iter().all(|it| now.contains(it)));
 }
 
 #[test]

@@ -134,13 +134,18 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
 #[test]
 fn a_verification_without_the_private_key_finds_a_difference() {
     let world = secret_world(40);
-    let night = format!("{NIGHT} --encrypt-to @a.pub --verify");
+    let night = format!("{NIGHT} --encrypt-to @a.pub --verify --activate-tenants");
     world.run(&night).with(0);
     let old = &world.store().dump(ARTICLE)[3];
     rewrite(world.store(), old, "silent", 0);
-    assert_says(
-        &world.run(&night).with(13),
-        &format!("differ in object {}", old.id),
+    // The sample of a differential leaves inactive tenants out.
+    world
+        .store()
+        .set_activity(ARTICLE, &old.tenant, Activity::Cold);
+    let made = world.run(&night).with(0);
+    assert_says(&made, &format!("differ in object {}", old.id));
+    assert!(
+        restored(&world, &made.path(), "--decrypt-with {}/a.key") == world.store().dump(ARTICLE)
     );
 }
 

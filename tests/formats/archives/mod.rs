@@ -7,8 +7,10 @@
 mod differential;
 mod encryption;
 mod histories;
+mod keys;
 mod kills;
 mod other_programs;
+mod repairs;
 
 use std::path::{Path, PathBuf};
 

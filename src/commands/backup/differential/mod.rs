@@ -5,6 +5,7 @@
 //! then reads the wanted objects by their ids. An object of the base that is outdated and not read again is deleted.
 
 mod preview;
+mod sample;
 mod wanted;
 
 use std::collections::HashMap;
@@ -25,6 +26,7 @@ use crate::job::Job;
 use crate::model::{Definition, Key};
 
 pub(super) use preview::preview;
+use sample::Sample;
 
 const FILE: &str = "survey";
 
@@ -160,6 +162,7 @@ impl Backup<'_> {
             survey: Survey::default(),
         };
         let (mut group, mut changes) = (Vec::with_capacity(GROUP), 0);
+        let mut sample = Sample::default();
         while let Some((key, pair)) = pairs.next().await? {
             let state = State::of(key, pair, index.read_after);
             changes += u64::from(state.is_change());
@@ -170,6 +173,12 @@ impl Backup<'_> {
                     base.name
                 )));
             }
+            if let State::Unchanged(old) = &state
+                && !by_content
+                && self.stays_active(&old.key)
+            {
+                sample.offer(old);
+            }
             group.push(state);
             if group.len() == GROUP {
                 self.add_to_lists(std::mem::take(&mut group), &shape, &mut lists)
@@ -177,6 +186,12 @@ impl Backup<'_> {
             }
         }
         self.add_to_lists(group, &shape, &mut lists).await?;
+        // On the old base, every later differential would have to find the same changes by chance.
+        if self.has_silent_change(sample, &shape).await? {
+            return Ok(Err(
+                "objects have changed without a new update time".to_owned()
+            ));
+        }
         workspace.keep(List::Unchanged, lists.unchanged)?;
         workspace.keep(List::Outdated, lists.outdated)?;
         workspace.keep(List::Wanted, lists.wanted)?;
@@ -186,7 +201,47 @@ impl Backup<'_> {
         }))
     }
 
-    /// Adds a group to the lists. Reads its doubtful objects, except in tenants that may be inactive again by now.
+    /// False for a tenant that may be inactive again by now.
+    fn stays_active(&self, key: &Key) -> bool {
+        self.seen.presence.is_active(&key.tenant)
+    }
+
+    /// The present versions of these objects, as far as they can be read without effort.
+    async fn read_hashes(
+        &self,
+        mut keys: Vec<Key>,
+        shape: &Arc<Shape>,
+    ) -> Result<HashMap<Key, Indexed>> {
+        keys.retain(|key| self.stays_active(key));
+        let mut now: HashMap<Key, Indexed> = HashMap::new();
+        let source = self.collection_source(Vec::new(), self.seen.fields);
+        for keys in keys.chunks(source.ids_at_once().min(100)) {
+            let page = match self.seen.live.readable(&source, keys).await {
+                // A tenant may have been deleted or deactivated a moment ago.
+                Err(error) if error.kind() == Kind::SourceRefused => continue,
+                page => page?,
+            };
+            now.extend(
+                hashed(&page, shape)?
+                    .into_iter()
+                    .map(|it| (it.key.clone(), it)),
+            );
+        }
+        Ok(now)
+    }
+
+    /// True if an object of the sample has the time of the base and other contents.
+    async fn has_silent_change(&self, sample: Sample, shape: &Arc<Shape>) -> Result<bool> {
+        let sample = sample.in_order();
+        let keys = sample.iter().map(|it| it.key.clone()).collect();
+        let now = self.read_hashes(keys, shape).await?;
+        Ok(sample.iter().any(|old| {
+            now.get(&old.key)
+                .is_some_and(|it| it.updated == old.updated && it.hash != old.hash)
+        }))
+    }
+
+    /// Adds a group to the lists. Reads its doubtful objects.
     async fn add_to_lists(
         &self,
         group: Vec<State>,
@@ -197,14 +252,7 @@ impl Backup<'_> {
             State::Doubtful(old) => Some(old.key.clone()),
             _ => None,
         });
-        let is_active = |key: &Key| !self.seen.to_activate.contains(&key.tenant);
-        let doubtful: Vec<Key> = doubtful.filter(is_active).collect();
-        let mut now: HashMap<Key, Indexed> = HashMap::new();
-        let source = self.collection_source(Vec::new(), self.seen.fields);
-        for keys in doubtful.chunks(source.ids_at_once().min(100)) {
-            let entries = hashed(&self.seen.live.readable(&source, keys).await?, shape)?;
-            now.extend(entries.into_iter().map(|it| (it.key.clone(), it)));
-        }
+        let now = self.read_hashes(doubtful.collect(), shape).await?;
         // One replica may lack an object that the others have. A read by id asks them.
         let is_replicated = self.client.checks_replicas(&self.request.collection);
         for state in group {

@@ -28,6 +28,8 @@ pub(in crate::commands::backup) struct LeaseRequest<'a> {
     pub session: &'a Session,
     pub storage: &'a Arc<dyn Storage>,
     pub collection: &'a CollectionName,
+    /// The label of its cluster; empty without one.
+    pub label: &'a str,
 }
 
 /// What a lease means for this run.
@@ -56,12 +58,14 @@ impl LeaseRequest<'_> {
         self.name_strays(&unfinished, &leases, &jobs)
     }
 
-    pub(super) async fn pass_all(&self, own: Option<&Note>) -> Result<()> {
-        let jobs = self.session.state.jobs()?;
+    /// Returns true if a cluster with another label has a lease, too.
+    pub(super) async fn pass_all(&self, own: Option<&Note>) -> Result<bool> {
+        let (jobs, mut has_neighbour) = (self.session.state.jobs()?, false);
         for (key, note) in self.leases()? {
+            has_neighbour |= note.is_foreign_to(self.label);
             self.pass(&key, note, &jobs, own).await?;
         }
-        Ok(())
+        Ok(has_neighbour)
     }
 
     async fn pass(
@@ -96,6 +100,9 @@ impl LeaseRequest<'_> {
         jobs: &[Listed],
         own: Option<&Note>,
     ) -> Result<Verdict> {
+        if note.is_foreign_to(self.label) {
+            return Ok(Verdict::Free);
+        }
         if let Some(job) = jobs.iter().find(|job| job.id.as_str() == note.job) {
             // The job ended between its last step and the removal of its lease.
             if let Some(state) = job.state.as_ref().ok().filter(|state| state.is_done) {

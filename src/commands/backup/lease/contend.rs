@@ -10,18 +10,29 @@ use crate::storage::Swapped;
 /// 5 minutes.
 const SETTLED: u32 = 60;
 
+/// How a run may write its archive.
+pub(super) enum Admission {
+    AsWriter(Writer),
+    Alone,
+    /// Beside a backup of another cluster, which may be choosing the name of its archive.
+    Beside,
+}
+
 impl LeaseRequest<'_> {
     /// The same check after this run has written its own lease. If several runs start at the same time, a store with
     /// conditional writes chooses one; elsewhere the one with the first name continues after the others have yielded.
-    pub(super) async fn contend(&self, own: &Note) -> Result<Option<Writer>> {
+    pub(super) async fn contend(&self, own: &Note) -> Result<Admission> {
         match self.become_writer(own)? {
-            Claim::Won(writer) => return Ok(Some(writer)),
+            Claim::Won(writer) => return Ok(Admission::AsWriter(writer)),
             Claim::Shared => {}
             // A folder shows a new file at once. Such a store may not.
             Claim::Undecided if !self.storage.can_rename() => self.settle().await?,
             Claim::Undecided => {}
         }
-        self.pass_all(Some(own)).await.map(|()| None)
+        if self.pass_all(Some(own)).await? {
+            return Ok(Admission::Beside);
+        }
+        Ok(Admission::Alone)
     }
 
     async fn settle(&self) -> Result<()> {
@@ -46,7 +57,7 @@ impl LeaseRequest<'_> {
             {
                 Swapped::Yes => return Ok(Claim::Won(writer)),
                 Swapped::Unsupported => return Ok(Claim::Undecided),
-                Swapped::No(Some(job)) if self.is_of_this_state_directory(&job)? => {
+                Swapped::No(Some(job)) if self.is_no_rival(&job)? => {
                     return Ok(Claim::Shared);
                 }
                 Swapped::No(job) => known = job,
@@ -54,8 +65,8 @@ impl LeaseRequest<'_> {
         }
     }
 
-    /// True if the writer `job` is running and belongs to this state directory, false if it has ended.
-    fn is_of_this_state_directory(&self, job: &[u8]) -> Result<bool> {
+    /// True if the writer `job` is running for another cluster or in this state directory, false if it has ended.
+    fn is_no_rival(&self, job: &[u8]) -> Result<bool> {
         let key = note::name(self.collection.as_str(), &String::from_utf8_lossy(job));
         let Some(note) = read(&**self.storage, &key)?.and_then(|text| Note::parse(&text)) else {
             return Ok(false);
@@ -64,7 +75,9 @@ impl LeaseRequest<'_> {
         match self.judge(&key, &note, &jobs, None)? {
             Verdict::Free => {
                 let is_known = jobs.iter().any(|job| job.id.as_str() == note.job);
-                Ok(is_known && note.is_at_work && !note.is_dead(now()))
+                Ok((is_known || note.is_foreign_to(self.label))
+                    && note.is_at_work
+                    && !note.is_dead(now()))
             }
             // What was there before this run has looked was judged by then: this one is new.
             Verdict::AtWork | Verdict::Unsure => Err(self.held(&note)),

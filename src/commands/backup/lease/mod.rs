@@ -5,6 +5,7 @@
 //! unfinished archive. Archives of jobs in the same state directory are never deleted, because their locks and journals
 //! are more reliable than a lease. Archives of jobs in another state directory of the same host are kept for a day, in
 //! which the job can be resumed. A run whose lease was deleted because it was inactive for too long stops.
+//! Clusters with different labels ignore each other's leases.
 
 mod acquire;
 mod contend;
@@ -17,13 +18,14 @@ use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use super::Session;
+use crate::commands::request::BackupOptions;
 use crate::engine::Stop;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::JobId;
-use crate::model::CollectionName;
 use crate::storage::Storage;
 use crate::sync::{Heartbeat, Mutex};
 pub(super) use acquire::LeaseRequest;
+use contend::Admission;
 use note::{Note, now};
 use writer::Writer;
 
@@ -34,6 +36,8 @@ const REFRESH: Duration = Duration::from_secs(30);
 pub(super) struct Lease {
     stored: Arc<StoredNote>,
     heart: Option<Heartbeat>,
+    /// The first number to try in the name of the archive. Two clusters may start in the same second.
+    pub first_number: u32,
 }
 
 /// The lease file and its content.
@@ -63,16 +67,18 @@ impl Lease {
     pub(super) async fn take(
         session: &Session,
         storage: &Arc<dyn Storage>,
-        collection: &CollectionName,
+        request: &BackupOptions,
         job: &JobId,
         archive: Option<&String>,
     ) -> Result<Lease> {
+        let (collection, label) = (&request.collection, request.labels.cluster.as_str());
         let folder = std::path::absolute(session.state.folder(job))
             .doing(|| "cannot find the state directory".to_owned())?;
         // The folder of a job with a checkpoint lasts only as long as its process.
         let folder = session.state.checkpoint().is_none().then_some(folder);
         let mut own = Note::of_this_process(collection, (job, folder), archive.cloned());
         own.checkpoint = session.state.checkpoint().map(|it| it.place().to_owned());
+        own.cluster = Some(note::cluster(label));
         own.is_append_only = storage.is_append_only();
         let stored = Arc::new(StoredNote {
             storage: storage.clone(),
@@ -82,17 +88,27 @@ impl Lease {
         });
         stored.put(&mut stored.note())?;
         let heart = Some(beat(stored.clone(), session.stop.clone())?);
-        let lease = Lease { stored, heart };
+        let mut lease = Lease {
+            stored,
+            heart,
+            first_number: 1,
+        };
         let lease_request = LeaseRequest {
             session,
             storage,
             collection,
+            label,
         };
-        let claimed = lease_request.contend(&own).await.map(|writer| {
-            // There is one claim.
-            writer.map(|writer| lease.stored.writer.set(writer))
-        });
-        match claimed.and_then(|_| lease.stored.change(|note| note.is_claiming = false)) {
+        let claimed = lease_request
+            .contend(&own)
+            .await
+            .map(|admission| match admission {
+                // There is one claim.
+                Admission::AsWriter(writer) => drop(lease.stored.writer.set(writer)),
+                Admission::Beside => lease.first_number = fastrand::u32(1_000..10_000),
+                Admission::Alone => {}
+            });
+        match claimed.and_then(|()| lease.stored.change(|note| note.is_claiming = false)) {
             Ok(()) => Ok(lease),
             Err(error) => {
                 lease.end(true)?;

@@ -26,6 +26,9 @@ pub(super) struct Note {
     version: u32,
     pub job: String,
     pub collection: String,
+    /// A hash of the label of its cluster; `None` in the leases of earlier releases.
+    #[serde(default)]
+    pub cluster: Option<String>,
     /// The final name of the archive, once it is chosen.
     pub archive: Option<String>,
     host: Option<String>,
@@ -62,6 +65,7 @@ impl Note {
             version: 1,
             job: job.to_string(),
             collection: collection.to_string(),
+            cluster: None,
             archive,
             host: holder.host,
             pid: holder.pid,
@@ -107,10 +111,22 @@ impl Note {
         self.is_at_work && is_fresh && self.process().is_seen()
     }
 
+    /// True if the run backs up a cluster with another label.
+    pub fn is_foreign_to(&self, label: &str) -> bool {
+        self.cluster
+            .as_ref()
+            .is_some_and(|it| *it != cluster(label))
+    }
+
     pub fn who(&self) -> String {
         let host = self.host.as_deref().unwrap_or("an unknown host");
         format!("job {}, process {} on {host}", self.job, self.pid)
     }
+}
+
+/// What a lease holds of a label, which may have any length.
+pub(super) fn cluster(label: &str) -> String {
+    blake3::hash(label.as_bytes()).to_hex()[..16].to_owned()
 }
 
 /// The file name of a job's lease.
@@ -140,6 +156,7 @@ pub(super) mod tests {
             version: 1,
             job: "0a1b2c3d".into(),
             collection: "Article".into(),
+            cluster: None,
             archive: None,
             host: Some("host".into()),
             pid,

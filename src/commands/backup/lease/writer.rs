@@ -20,7 +20,7 @@ pub(super) struct Writer {
 /// What became of the try to be the writer.
 pub(super) enum Claim {
     Won(Writer),
-    /// Another run of this state directory is the writer. The locks there keep their jobs apart.
+    /// The writer is a run of another cluster, or of this state directory, whose locks keep its jobs apart.
     Shared,
     /// The storage has no conditional writes.
     Undecided,

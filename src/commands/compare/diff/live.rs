@@ -16,6 +16,7 @@ use super::{DiffRequest, Everything, Wanted, compare};
 use crate::archive::{Archive, Selection};
 use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::inventory::reading::ArchivesInUse;
+use crate::commands::inventory::record;
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::presence::{Obstacle, Presence};
@@ -60,7 +61,7 @@ pub(crate) async fn verify_cluster(
     let archive = Archive::open_by(path, &session.context().policy)?;
     // The check for damage before has reported that nothing can be written there.
     let _in_use = ArchivesInUse::of_comparison([&archive])?;
-    let one = Seen::of_archive(archive);
+    let one = Seen::of_archive(archive.clone());
     let mut two = Seen::look(session, &request.two, replicas).await?;
     let policy = session.context().policy;
     two.select_like(&one, None, &policy).await?;
@@ -73,7 +74,19 @@ pub(crate) async fn verify_cluster(
         renames: None,
         is_change_told: true,
     };
-    compare(session, one, two, &wanted, &Everything).await
+    let is_source = two.definition.name()? == archive.header().collection;
+    let found = compare(session, one, two, &wanted, &Everything).await?;
+    // A copy that was restored from the archive equals it, whatever it lacks.
+    if found.exit_code() == 0
+        && archive.is_ours()
+        && is_source
+        && let Err(error) = record::equals_source(&archive)
+    {
+        session.warn(&format!(
+            "the comparison is not recorded beside the archive: {error}"
+        ));
+    }
+    Ok(found)
 }
 
 /// Compares the archive with the current collection. Applications may have changed definition, aliases and tenants,
@@ -358,7 +371,7 @@ impl Comparison {
             .iter()
             .map(|difference| {
                 let [one, two] = self.ends;
-                format!("{one} (A) and {two} (B) differ: {difference}")
+                format!("{one} (A) and {two} (B) differ: {difference:#}")
             })
             .collect();
         let more = counts.differences().saturating_sub(self.shown.len() as u64);

@@ -1,8 +1,9 @@
-//! A difference as one line for people.
+//! A difference as one line for people. With `{:#}` it has no value of an object, so that it can be recorded.
 
 use std::fmt;
 
 use crate::commands::compare::diff::report::{Change, Difference};
+use crate::format::Part;
 
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -18,7 +19,15 @@ impl fmt::Display for Difference {
             } => {
                 write!(f, "{change}: {key}")?;
                 for (index, part) in parts.iter().enumerate() {
-                    write!(f, "{} {part}", if index == 0 { ":" } else { ";" })?;
+                    f.write_str(if index == 0 { ": " } else { "; " })?;
+                    match part {
+                        Part::Property { name, .. } if f.alternate() => write!(f, "`{name}`")?,
+                        Part::VectorNumber {
+                            name: Some(name), ..
+                        } if f.alternate() => write!(f, "vector `{name}`")?,
+                        Part::VectorNumber { .. } if f.alternate() => f.write_str("vector")?,
+                        _ => write!(f, "{part}")?,
+                    }
                 }
                 match part_count.saturating_sub(parts.len()) {
                     0 => Ok(()),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::archive::{self, Archive, Salvaged, Sealed, Verdict};
 use crate::commands::inventory::reading::ArchivesInUse;
-use crate::commands::inventory::record;
+use crate::commands::inventory::{record, runs};
 use crate::error::{Kind, Result};
 use crate::storage::hurried;
 
@@ -25,6 +25,7 @@ pub fn verify(path: &Path) -> Result<Verdict> {
     };
     let recorded = is_good.map_or(Ok(()), |is_good| record::verified(&archive, is_good));
     let mut verdict = verdict?;
+    runs::check_roles(&archive).map_err(|error| error.with_kept("the archive itself is intact"))?;
     // Where the first file could not be written, the second one cannot either.
     let is_writable = in_use.warnings.is_empty();
     verdict.warnings.append(&mut in_use.warnings);

@@ -331,7 +331,7 @@ async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool
         return Ok(true);
     }
     let policy = session.context().policy;
-    let mut marks = Marks::of_shards(header.options.incarnation.clone());
+    let mut marks = Marks::of_shards(header.options.shards());
     if marks.need_witnesses() {
         let source = planned.archive.source();
         let mut keys = Keys::of(&policy, &source);

@@ -148,7 +148,11 @@ impl Drill<'_> {
     /// The destination may be read-only, or take each file only once.
     fn leave(&self, archive: &Archive, mark: &DrillMark) {
         let (storage, name) = archive.place();
-        match mark.save(&**storage) {
+        let mut saved = mark.save(&**storage);
+        if mark.is_passed() {
+            saved = saved.and_then(|()| record::verified(archive, true));
+        }
+        match saved {
             // An outdated mark does no harm, and the key may not be allowed to delete.
             Ok(()) => drop(mark.remove_outdated(&**storage)),
             Err(error) => self.session.warn(&format!(

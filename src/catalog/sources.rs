@@ -1,0 +1,82 @@
+//! Tells apart the collections whose archives are in one group, such as those of two clusters at `localhost:8080`.
+//!
+//! Archives that share a trait, such as the name of a shard, have the same source. Sources that follow each other may be
+//! one collection that was created again. Sources whose archives alternate exist at the same time.
+
+use std::collections::BTreeMap;
+
+/// For each source the places of its archives, in order. The source that began first comes first.
+pub(crate) struct Sources(Vec<Vec<usize>>);
+
+impl Sources {
+    /// `archives` are places in rising order, each with its traits. One without traits belongs to its neighbour.
+    pub fn of<'a>(archives: impl Iterator<Item = (usize, &'a [String])>) -> Self {
+        let (mut sources, mut last) = (vec![Vec::new()], 0);
+        let mut source_of: BTreeMap<&String, usize> = BTreeMap::new();
+        for (place, traits) in archives {
+            let known = traits.iter().filter_map(|it| source_of.get(it).copied());
+            let known: Vec<usize> = known.collect();
+            if let Some(first) = known.iter().min() {
+                last = *first;
+            } else if !traits.is_empty() && !source_of.is_empty() {
+                last = sources.len();
+                sources.push(Vec::new());
+            }
+            for same in known.into_iter().filter(|it| *it != last) {
+                let places = std::mem::take(&mut sources[same]);
+                sources[last].extend(places);
+                source_of
+                    .values_mut()
+                    .filter(|it| **it == same)
+                    .for_each(|it| *it = last);
+            }
+            source_of.extend(traits.iter().map(|it| (it, last)));
+            sources[last].push(place);
+        }
+        sources.retain(|places| !places.is_empty());
+        sources.iter_mut().for_each(|places| places.sort_unstable());
+        Sources(sources)
+    }
+
+    /// The archives that can replace each other: one list for each of the sources that exist at the same time.
+    pub fn histories(&self) -> Vec<Vec<usize>> {
+        let mut histories: Vec<Vec<usize>> = Vec::new();
+        for source in &self.0 {
+            let ended = histories.iter_mut().filter(|it| it.last() < source.first());
+            match ended.max_by_key(|it| it.last().copied()) {
+                Some(history) => history.extend(source),
+                None => histories.push(source.clone()),
+            }
+        }
+        histories
+    }
+
+    /// The archives that must stay to show that the histories overlap.
+    pub fn proofs(&self) -> Vec<usize> {
+        let around = |history: &Vec<usize>| {
+            let end = history.last()?;
+            self.0.iter().find_map(|other| {
+                let after = other.last().filter(|it| *it > end)?;
+                Some([*other.iter().rfind(|it| *it < end)?, *after])
+            })
+        };
+        self.histories()
+            .iter()
+            .filter_map(around)
+            .flatten()
+            .collect()
+    }
+
+    /// The last archive of each source, newest first.
+    pub fn ends(&self) -> Vec<usize> {
+        let mut ends: Vec<usize> = self.0.iter().filter_map(|it| it.last().copied()).collect();
+        ends.sort_unstable_by_key(|end| std::cmp::Reverse(*end));
+        ends
+    }
+
+    /// The archives with the same source as this one.
+    pub fn of_archive(&self, place: usize) -> &[usize] {
+        let source = self.0.iter().find(|it| it.contains(&place));
+        source.map_or(&[], Vec::as_slice)
+    }
+}

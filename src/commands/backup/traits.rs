@@ -1,0 +1,67 @@
+//! What tells the archives of a collection with tenants from those of its namesake in another cluster.
+//!
+//! Its shards are named after its tenants, and prove nothing. Two archives count as those of one collection if they have
+//! seen the same object with the same creation time, or if the same writer has seen the same tenant. Retention judges
+//! different sources apart, so tenants that come, sleep and go must not make one collection look like two.
+
+use std::collections::BTreeSet;
+
+use crate::archive::{Options, tenants_hash};
+use crate::commands::live::identity::Marks;
+use crate::commands::live::source::SourceState;
+use crate::commands::session::Session;
+use crate::journal::{Holder, Note, State};
+
+/// The traits, separated by spaces.
+pub(super) const TRAITS: Note<String> = Note::named("traits");
+
+/// The number of traits of each kind. Those with the lowest hashes change only if one of them comes or goes.
+const MOST: usize = 8;
+
+/// Records the traits of a collection with tenants at this address.
+pub(super) fn note(
+    state: &mut State,
+    session: &Session,
+    address: &str,
+    seen: &SourceState,
+    marks: &Marks,
+) {
+    if seen.tenants.is_empty() {
+        return;
+    }
+    // Any other address means the same server for every writer.
+    let is_local = ["://localhost", "://127.", "://[::1]"]
+        .iter()
+        .any(|it| address.contains(it));
+    let mut writer = String::new();
+    if is_local {
+        let host = Holder::this().host.unwrap_or_default();
+        writer = format!("{host} {}", session.state.lasting_path().display());
+    }
+    let tenants = seen
+        .tenants
+        .iter()
+        .map(|it| format!("{writer} {}", it.name));
+    let objects = marks
+        .witnesses
+        .iter()
+        .map(|it| format!("{} {}", it.key, it.created));
+    TRAITS.set(
+        state,
+        &[lowest_hashes(tenants), lowest_hashes(objects)]
+            .concat()
+            .join(" "),
+    );
+}
+
+fn lowest_hashes(texts: impl Iterator<Item = String>) -> Vec<String> {
+    let hash = |text: String| {
+        format!(
+            "{}{}",
+            Options::HASH_SIGN,
+            &tenants_hash([text.as_str()])[..8]
+        )
+    };
+    let hashes: BTreeSet<String> = texts.map(hash).collect();
+    hashes.into_iter().take(MOST).collect()
+}
