@@ -165,6 +165,16 @@ impl Versions {
         }
     }
 
+    /// A reader to ask for the versions of these keys, which must be sorted.
+    pub fn around(&self, keys: &[Key]) -> VersionReader<'_> {
+        let mut reader = self.between(None, keys.last().cloned());
+        let first = keys.first();
+        reader
+            .waiting
+            .retain(|run| first.is_some_and(|first| run.last >= *first));
+        reader
+    }
+
     /// The run at an offset with the offset after it; `None` if it is missing or damaged.
     fn read(&self, offset: u64) -> Option<(Vec<(Key, Version)>, u64)> {
         let mut head = [0; HEAD];

@@ -3,6 +3,7 @@
 //! Before a batch is written, the existing objects with its keys are read. Times do not count. A batch that is repeated
 //! after a crash finds its own objects: they are equal, or lack the references that a later pass writes.
 
+mod ages;
 mod lookup;
 
 use std::collections::HashSet;
@@ -18,6 +19,7 @@ use crate::job::{ConflictPolicy, Conflicts, Job, Lane, Member, Receipt, TenantTa
 use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Reject, Sink};
 use crate::weaviate::CollectionSink;
+use ages::Ages;
 pub(in crate::commands) use lookup::ExistingObjects;
 use lookup::Pair;
 
@@ -75,7 +77,10 @@ impl Target<'_> {
     ) -> Result<ConflictSink> {
         let rules = self.rules;
         let began = notes::began(&self.folder.state()?)?;
+        let is_by_age = rules.merge && rules.on_conflict == ConflictPolicy::Newer;
+        let ages = is_by_age.then(|| Ages::open(&self.session.state, &self.name));
         let resolver = rules.merge.then_some(Resolver {
+            ages: ages.transpose()?,
             rules,
             existing,
             began,
@@ -93,6 +98,8 @@ impl Target<'_> {
 struct Resolver {
     rules: Rules,
     existing: ExistingObjects,
+    /// With `--on-conflict newer`.
+    ages: Option<Ages>,
     /// The start of the job in Unix milliseconds. It has not written older objects.
     began: i64,
     /// The start of the job whose rejects are sent again, if it may have left holes in replicas that no check sees.
@@ -117,19 +124,37 @@ enum Decision {
 impl Resolver {
     async fn resolve(&self, pages: &[Page], is_repeated: bool) -> Result<BatchConflicts> {
         let mut found = BatchConflicts::default();
-        for pair in self.existing.pairs(pages).await? {
-            let decision = self.decide(&pair, is_repeated)?;
+        let (pairs, new) = self.existing.pairs_and_new(pages).await?;
+        let mut written = Vec::from_iter(&new);
+        let originals = match &self.ages {
+            Some(ages) => ages.of(&Vec::from_iter(
+                pairs.iter().map(|it| (&it.key, &it.theirs)),
+            ))?,
+            None => vec![None; pairs.len()],
+        };
+        for (pair, original) in pairs.iter().zip(originals) {
+            let updated = original.unwrap_or(pair.theirs.times.updated);
+            let decision = self.decide(pair, updated, is_repeated)?;
+            let is_renewed = decision == Decision::Leave
+                && original.is_some_and(|it| it < pair.ours.times.updated);
+            if is_renewed || matches!(decision, Decision::Overwrite | Decision::Complete) {
+                written.push((&pair.key, &pair.ours));
+            }
             let since = self.failed_since.or(is_repeated.then_some(self.began));
             let may_be_ours = since.is_some_and(|since| pair.theirs.times.updated >= since);
             if may_be_ours && matches!(decision, Decision::Leave | Decision::Adopt) {
                 found.doubted.push(pair.key.clone());
             }
-            found.add(pair.key, decision);
+            found.add(pair.key.clone(), decision);
+        }
+        if let Some(ages) = &self.ages {
+            ages.record(&written)?;
         }
         Ok(found)
     }
 
-    fn decide(&self, pair: &Pair, is_repeated: bool) -> Result<Decision> {
+    /// An application has last `updated` the existing object at this time.
+    fn decide(&self, pair: &Pair, updated: i64, is_repeated: bool) -> Result<Decision> {
         let Pair { key, ours, theirs } = pair;
         let (found, retried_since) = (ours.compare(theirs), self.rules.retried_since);
         let is_lacking = found == Match::LacksReferences;
@@ -146,7 +171,7 @@ impl Resolver {
             _ if retried_since.is_some_and(|since| theirs.times.updated >= since) => true,
             ConflictPolicy::Overwrite => false,
             ConflictPolicy::Skip => true,
-            ConflictPolicy::Newer => ours.times.updated <= theirs.times.updated,
+            ConflictPolicy::Newer => ours.times.updated <= updated,
             ConflictPolicy::Fail => {
                 return Err(refuse_conflict(&self.existing.name, self.rules.words, key));
             }

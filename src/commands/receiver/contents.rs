@@ -1,11 +1,13 @@
 //! Compares the contents of objects, as far as a job writes them.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+
+use serde_json::Value;
 
 use crate::error::Result;
 use crate::format::{Digester, Shape};
-use crate::model::{Key, Times};
+use crate::model::{Beacon, Key, Times};
 use crate::pipe::{Vector, Visit, Walk};
 
 /// The content of an object. The default differs from that of any object.
@@ -15,6 +17,8 @@ pub(in crate::commands) struct Content {
     hash: [u8; 32],
     /// The hash of each list of references, with the name of its property.
     references: BTreeSet<[u8; 32]>,
+    /// These lists as JSON, by property.
+    lists: BTreeMap<String, String>,
     /// The hash of each vector that the target may compute.
     computed: BTreeSet<[u8; 32]>,
     pub times: Times,
@@ -47,8 +51,52 @@ impl Content {
 
     /// A short hash of everything except references and computed vectors, which is never the smallest or the largest number.
     pub fn fingerprint(&self) -> i64 {
-        let first = self.hash.first_chunk().copied().unwrap_or_default();
-        i64::from_le_bytes(first) >> 1
+        short(&self.hash)
+    }
+
+    /// A short hash of a time and of everything except computed vectors, in the same range.
+    pub fn checksum(&self, time: i64) -> i64 {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&time.to_le_bytes()).update(&self.hash);
+        for list in &self.references {
+            hasher.update(list);
+        }
+        short(hasher.finalize().as_bytes())
+    }
+
+    /// The references that a copy lacks; `None` if it differs in anything else.
+    pub fn lacking_beacons(&self, copy: &Content) -> Option<Vec<String>> {
+        if self.hash != copy.hash || !self.computed.is_subset(&copy.computed) {
+            return None;
+        }
+        // The collections may have other names.
+        let id = |beacon: &str| Beacon::parse(beacon).map(|it| it.id.to_owned());
+        let (mut lacking, mut copied) = (Vec::new(), copy.beacons()?.into_iter().peekable());
+        for (property, beacon) in self.beacons()? {
+            if copied
+                .next_if(|it| it.0 == property && id(&it.1) == id(&beacon))
+                .is_none()
+            {
+                lacking.push(beacon);
+            }
+        }
+        copied.next().is_none().then_some(lacking)
+    }
+
+    /// All references in order, each with its property.
+    fn beacons(&self) -> Option<Vec<(&str, String)>> {
+        let mut all = Vec::new();
+        for (property, json) in &self.lists {
+            for reference in serde_json::from_str::<Vec<Value>>(json).ok()? {
+                all.push((property.as_str(), reference["beacon"].as_str()?.to_owned()));
+            }
+        }
+        Some(all)
+    }
+
+    /// True if only the times and computed vectors may differ.
+    pub fn equals_without_computed(&self, other: &Content) -> bool {
+        self.hash == other.hash && self.references == other.references
     }
 
     /// True if `other`, which the target has, needs no write.
@@ -60,6 +108,10 @@ impl Content {
     pub fn equals_without_references(&self, other: &Content) -> bool {
         self.hash == other.hash
     }
+}
+
+fn short(hash: &[u8; 32]) -> i64 {
+    i64::from_le_bytes(hash.first_chunk().copied().unwrap_or_default()) >> 1
 }
 
 /// What counts as the content of an object.
@@ -118,6 +170,7 @@ impl Hasher<'_> {
             self.list_digester.property(name, json)?;
             self.list_digester.end()?;
             content.references.insert(self.list_digester.last());
+            content.lists.insert(name.to_owned(), json.to_owned());
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ mod choice;
 mod clocks;
 mod damage;
 mod last_copies;
+mod merges;
 mod runbook;
 mod runs;
 mod shop;

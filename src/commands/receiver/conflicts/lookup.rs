@@ -33,7 +33,7 @@ pub(in crate::commands) struct ExistingObjects {
 }
 
 /// An object to write, and the existing one with its key.
-pub(super) struct Pair {
+pub(in crate::commands) struct Pair {
     pub key: Key,
     pub ours: Content,
     pub theirs: Content,
@@ -73,7 +73,15 @@ impl ExistingObjects {
     }
 
     /// The objects of these pages that the target has, sorted by key.
-    pub(super) async fn pairs(&self, pages: &[Page]) -> Result<Vec<Pair>> {
+    pub async fn pairs(&self, pages: &[Page]) -> Result<Vec<Pair>> {
+        self.pairs_and_new(pages).await.map(|(pairs, _)| pairs)
+    }
+
+    /// The same, and the objects that the target lacks.
+    pub(super) async fn pairs_and_new(
+        &self,
+        pages: &[Page],
+    ) -> Result<(Vec<Pair>, HashMap<Key, Content>)> {
         let mut ours: HashMap<Key, Content> = HashMap::new();
         for page in pages {
             ours.extend(self.ours.of(&*page.objects)?);
@@ -93,7 +101,7 @@ impl ExistingObjects {
             }
         }
         pairs.sort_by(|one, two| one.key.cmp(&two.key));
-        Ok(pairs)
+        Ok((pairs, ours))
     }
 
     /// The existing objects among these, which are sorted and of one tenant. The pages may hold others, too.
