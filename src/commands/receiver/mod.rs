@@ -10,6 +10,7 @@ mod conflicts;
 mod contents;
 mod created;
 mod creation;
+mod dangling;
 mod definition;
 mod existing;
 mod expiry;
@@ -46,6 +47,7 @@ pub(super) use conflicts::{
 pub(super) use contents::{Content, ContentHasher};
 pub(super) use created::{Created, cancel_targets, has_only_active_tenants};
 pub(super) use creation::Made;
+pub(super) use dangling::{Dangling, dangling_note};
 pub use definition::Reshape;
 pub(super) use definition::Wanted;
 pub(super) use existing::Existing;

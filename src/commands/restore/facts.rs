@@ -73,6 +73,9 @@ pub(super) struct MemberFacts {
     /// The tenants that others have deactivated during the restore, so that they could not be counted.
     #[serde(default)]
     pub deactivated: BTreeSet<Tenant>,
+    /// In a drill: the number of rejected objects that lack only references to missing objects.
+    #[serde(default)]
+    pub dangling: u64,
     verification: Option<Verification>,
     aliases: Option<Aliases>,
     /// True while its tenants stay active for the references of a collection that has failed.

@@ -130,8 +130,6 @@ impl Member<'_> {
 
     /// The sink of the first pass.
     pub fn sink(&self, job: &Job, facts: &MemberFacts) -> Result<ConflictSink> {
-        let target = &self.target;
-        let made = &facts.made()?.definition;
         let sink = self.object_sink(facts)?;
         let has_begun = |lane: &Lane| lane.seq > 0 || lane.intent.is_some();
         let mut lanes = job.lanes.iter().filter(|lane| lane.member == self.number);
@@ -139,6 +137,13 @@ impl Member<'_> {
             true => sink,
             false => sink.beginning_with(facts.taken()?.expected),
         };
+        let sink = self.target.resolving(sink, self.existing_objects(facts)?)?;
+        Ok(sink.listing_in(self.stored_keys()?))
+    }
+
+    /// Compares archived objects with those of the target.
+    pub fn existing_objects(&self, facts: &MemberFacts) -> Result<ExistingObjects> {
+        let (target, made) = (&self.target, &facts.made()?.definition);
         let selection = &facts.taken()?.selection;
         // The objects in the archive refer to the old names.
         let archived = with_names(&target.definition, &self.renames.reversed())?;
@@ -149,10 +154,7 @@ impl Member<'_> {
             ..ContentHasher::without(shape, left_out.collect())
         };
         let with_vectors = self.request.moves_vectors(&self.archive);
-        let existing = ExistingObjects::of(target, made, ours, with_vectors)?;
-        Ok(target
-            .resolving(sink, existing)?
-            .listing_in(self.stored_keys()?))
+        ExistingObjects::of(target, made, ours, with_vectors)
     }
 
     /// Refuses if an existing object differs, before anything is written.

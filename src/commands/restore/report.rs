@@ -3,7 +3,7 @@
 use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
 use crate::commands::live::identity::replicas;
-use crate::commands::receiver::FoundConflicts;
+use crate::commands::receiver::{FoundConflicts, dangling_note};
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
 use crate::commands::restore::precheck::selection::selection;
@@ -24,7 +24,8 @@ impl Member<'_> {
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let mut verdict = self.judge_counts(tally, facts, notes)?;
-        if references.rejected > 0 {
+        notes.extend(dangling_note(facts.dangling));
+        if references.rejected > facts.dangling {
             notes.push(format!(
                 "references not written: those of {}; rejects.jsonl has the reasons",
                 counted(references.rejected, "object")

@@ -7,6 +7,7 @@
 mod groups;
 mod neighbours;
 mod recall;
+mod references;
 mod scratch;
 mod unproven;
 mod verb;

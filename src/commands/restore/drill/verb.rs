@@ -10,6 +10,7 @@ use crate::archive::Archive;
 use crate::catalog::DrillMark;
 use crate::commands::inventory::record;
 use crate::commands::restore::drill::recall::{self, Recall};
+use crate::commands::restore::drill::references::count_dangling;
 use crate::commands::restore::drill::unproven::unproven;
 use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
 use crate::commands::restore::facts::{self, RestoreFacts};
@@ -27,7 +28,7 @@ pub(super) enum Stage {
     Restore(facts::Stage),
     /// Take the time, now that every vector is in its index.
     Index,
-    /// Measure the recall of each vector index.
+    /// Look for the targets of refused references, and measure the recall of each vector index.
     Search,
     /// Write the marks beside the archives.
     Record,
@@ -108,7 +109,7 @@ impl Drill<'_> {
                 job.references.get(&member.number),
             );
             // A restore is only incomplete without what the server has refused.
-            if tally.rejected > 0 || references.is_some_and(|it| it.rejected > 0) {
+            if tally.rejected > 0 || references.is_some_and(|it| it.rejected > own.dangling) {
                 verdict = Verdict::Different;
             }
             for found in vectors {
@@ -266,7 +267,13 @@ impl Verb for Drill<'_> {
             Stage::Index => {
                 facts.restore_seconds = Some((self.seconds()? * 1e3).round() / 1e3);
             }
-            Stage::Search => facts.recalls = Some(self.search(&facts.restore).await?),
+            Stage::Search => {
+                let group = Vec::from_iter(self.restore.members.iter().map(|it| &it.target));
+                for (member, own) in self.restore.members.iter().zip(&mut facts.restore.members) {
+                    own.dangling = Box::pin(count_dangling(member, own, &group)).await?;
+                }
+                facts.recalls = Some(self.search(&facts.restore).await?);
+            }
             Stage::Record => self.record(job, &facts)?,
             Stage::Remove => {
                 scratch::remove(self.session, &self.client, &self.restore.folder).await?;
