@@ -9,6 +9,7 @@ use crate::commands::live::identity::{
     record_move, refused, unfinished_writers,
 };
 use crate::commands::live::obligations;
+use crate::commands::live::tenants::activation::WINDOW;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::receiver::created::cancel_hint;
 use crate::commands::receiver::{Created, Rules, check_merge};
@@ -18,7 +19,7 @@ use crate::commands::session::shares::PLANNED;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, JobId, JobKind, Tally};
-use crate::journal::State;
+use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 
@@ -176,6 +177,39 @@ impl Existing<'_> {
         }
     }
 
+    /// Like [`ask_activating`], for the target of a copy. The obligations of a copy to deactivate tenants concern its source,
+    /// so a file of its own names these tenants until they are inactive again.
+    async fn identify_copy(&self, folder: &JobFolder, marks: &Marks) -> Result<Same> {
+        let (client, name, policy) = (self.client, self.name, self.session.context().policy);
+        let file = format!("activated-{name}");
+        let set = async |names: &str, status| {
+            let names = Vec::from_iter(names.lines().map(str::to_owned));
+            let mut states = policy
+                .run("check tenants", || client.states_of(name, &names))
+                .await?;
+            states.iter_mut().for_each(|it| it.status = status);
+            policy
+                .run("set the status of tenants", || {
+                    client.set_tenants(name, &states)
+                })
+                .await
+        };
+        let mut activated = folder.text(&file)?.unwrap_or_default();
+        let mut same = ask(&policy, client, name, marks).await?;
+        if matches!(same, Same::Unknown(Doubt::Inactive(_))) {
+            let mut tenants = marks.witness_tenants();
+            tenants.truncate(WINDOW);
+            activated = tenants.join("\n");
+            folder.save(&file, activated.as_bytes())?;
+            set(&activated, TenantStatus::Hot).await?;
+            same = ask(&policy, client, name, marks).await?;
+        } else if activated.is_empty() || !same.is_yes() {
+            return Ok(same);
+        }
+        set(&activated, TenantStatus::Cold).await?;
+        folder.save(&file, b"").map(|()| same)
+    }
+
     /// Decides whether the unfinished job continues with this collection. `tally` counts what the job has committed to it.
     /// `holds_nothing_of_others` is asked for an unidentified collection: true if the job would write every object that it
     /// holds, so that writing them again changes nothing. That is the case if a run was killed during its first batches.
@@ -207,10 +241,12 @@ impl Existing<'_> {
         };
         let policy = session.context().policy;
         let is_claimed = Created::claim(&folder.obligations()?, name).is_some();
-        // After its count, a restore may itself have deactivated the tenants of all witnesses.
+        // After its count, the job may itself have deactivated the tenants of all witnesses.
         let is_restore = state.spec.identity.kind == JobKind::Restore;
         let same = if is_restore && is_claimed && marks.left.is_some() && !session.is_dry_run {
             ask_activating(&policy, client, name, &marks, folder).await?
+        } else if !is_restore && !self.rules.merge && marks.left.is_some() && !session.is_dry_run {
+            self.identify_copy(folder, &marks).await?
         } else {
             ask(&policy, client, name, &marks).await?
         };
