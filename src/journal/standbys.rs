@@ -3,9 +3,9 @@
 //! A folder counts once it has its `record.json`. `commands` knows what the files mean.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use super::{Claim, StateDir, durable};
+use super::{Claim, JobFolder, StateDir, durable};
 use crate::error::{IoContext, Result};
 use crate::job::JobId;
 use crate::model::CollectionName;
@@ -23,6 +23,11 @@ impl StateDir {
     /// The folder for the standby that a job creates.
     pub(crate) fn new_standby(&self, collection: &CollectionName, job: &JobId) -> StandbyFolder {
         self.standby(format!("{collection}.{job}"))
+    }
+
+    /// The folder for a standby that no job creates.
+    pub(crate) fn adopted_standby(&self, collection: &CollectionName) -> StandbyFolder {
+        self.new_standby(collection, &self.free_id())
     }
 
     /// The folders of the standbys with this name, at any server.
@@ -45,6 +50,13 @@ impl StateDir {
     fn standby(&self, name: String) -> StandbyFolder {
         let path = self.path().join("standbys").join(&name);
         StandbyFolder { name, path }
+    }
+}
+
+impl JobFolder {
+    /// Makes the names of new files beside this one durable. A first sync has files in its job until the record exists.
+    pub(crate) fn sync_names(file: &Path) -> Result<()> {
+        durable::sync_parent(file)
     }
 }
 

@@ -255,7 +255,7 @@ const COPY: &[Case] = &[
     ("Article New --block-writes", &["--leave-blocked"]),
     ("Article New --verify", &["--tenant-for-all one"]),
     ("Article New", &["--sync"]),
-    ("Article New --sync", &["--max-deletes 5"]),
+    ("Article New --sync", &["--max-deletes 5", "--adopt"]),
     ("Article New", &["--no-wait-for-index"]),
     ("Article --to :", &["--catch-up", "--name Article=New"]),
     (

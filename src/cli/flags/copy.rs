@@ -119,9 +119,12 @@ pub(crate) struct ChangeFlags {
     /// Keep the target as a standby: the first run creates it, and each later one copies and deletes what has changed
     #[arg(long, conflicts_with_all = ["merge", "catch_up", "block_writes", "switch_alias", "tenant_for_all"])]
     pub sync: bool,
-    /// Refuse a sync that would delete more objects of a standby than this number or share
-    #[arg(long, value_name = "N|N%", default_value = "10%", requires = "sync")]
-    pub max_deletes: MaxDeletes,
+    /// Refuse a sync that would delete or roll back more objects than this number or share [default: 10%, or a few]
+    #[arg(long, value_name = "N|N%", requires = "sync")]
+    pub max_deletes: Option<MaxDeletes>,
+    /// Take an existing collection without a record as the standby, after a comparison of contents
+    #[arg(long, requires = "sync")]
+    pub adopt: bool,
 }
 
 impl CopyArgs {

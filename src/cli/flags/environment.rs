@@ -23,6 +23,7 @@ pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
     "same-cluster",
     "restart",
     "moved",
+    "adopt",
     "remove-target",
     "revectorize",
     "insecure-skip-verify",

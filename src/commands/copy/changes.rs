@@ -56,6 +56,9 @@ pub(super) struct Changes {
     pub gone: u64,
     /// Tenants that became inactive during the copy, so that they could not be compared.
     pub closed_tenants: u64,
+    /// True if some of them were not read to their end, or cannot be verified.
+    #[serde(default)]
+    pub has_unread_tenants: bool,
     /// Tenants that were deleted from the source and are still in the target.
     pub deleted_tenants: u64,
     /// Properties that were added to the source and that the target lacks.
@@ -348,7 +351,7 @@ impl Comparison {
         self.hasher(end).of(&*page.objects)
     }
 
-    fn hasher(&self, end: &End) -> ContentHasher {
+    pub fn hasher(&self, end: &End) -> ContentHasher {
         ContentHasher {
             computed: self.computed.clone(),
             ..ContentHasher::without(end.shape.clone(), self.hidden.clone())

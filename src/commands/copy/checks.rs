@@ -17,7 +17,7 @@ use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::receiver::{FoundConflicts, refuse_conflicts};
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Job;
 use crate::model::{Key, Tenant};
@@ -68,9 +68,33 @@ impl Member<'_> {
         replicas::keep(self.session, &self.source, &self.target.folder)?;
         replicas::keep(self.session, &self.target.client, &self.target.folder)?;
         let followed = facts.followed_tenants();
-        let tenants = self.source_tenants(facts, &followed).await?;
+        let mut tenants = self.source_tenants(facts, &followed).await?;
         let now = self.definitions().await?;
-        let mut changes = self.count_changes(facts, &now, &tenants.active).await?;
+        let mut changes = loop {
+            let error = match self.count_changes(facts, &now, &tenants.active).await {
+                Err(error) if error.kind() == Kind::SourceRefused => error,
+                counted => break counted?,
+            };
+            let compared = tenants.active;
+            tenants = self.source_tenants(facts, &followed).await?;
+            if compared
+                .iter()
+                .all(|it| tenants.active.binary_search(it).is_ok())
+            {
+                return Err(error);
+            }
+        };
+        let (seen, verifies) = (&self.seen, self.is_to_be_verified()?);
+        changes.has_unread_tenants =
+            tenants
+                .closed
+                .iter()
+                .map(|name| Tenant::named(name))
+                .any(|it| {
+                    let is_left_out =
+                        seen.chosen.binary_search(&it).is_err() || seen.presence.is_absent(&it);
+                    is_left_out || verifies && !seen.presence.may_activate
+                });
         changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
         self.target.count_what_is_left().await?;
         if !self.owns_target(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
@@ -83,7 +107,7 @@ impl Member<'_> {
         changes.uncounted = self.uncounted()?;
         tenants.count_in(&mut changes);
         if facts.caught_up().is_none() {
-            changes.gone = self.gone(&self.rejected(facts)?).await?;
+            changes.gone = self.gone(&self.rejected(facts)?, &tenants.deleted).await?;
         }
         Ok(changes)
     }
@@ -137,7 +161,7 @@ impl Member<'_> {
     }
 
     /// The number of rejected objects that were deleted from the source. If there are many, they are not looked up.
-    async fn gone(&self, rejected: &BTreeSet<Key>) -> Result<u64> {
+    async fn gone(&self, rejected: &BTreeSet<Key>, deleted_tenants: &[String]) -> Result<u64> {
         let mut gone = 0;
         for key in rejected.iter().take(MAX_LOOKED_UP) {
             let key = match self.request.tenant_for_all {
@@ -145,7 +169,9 @@ impl Member<'_> {
                 None => key,
             };
             let there = self.source.has_object(&self.request.collection, key);
-            gone += u64::from(!there.await?);
+            gone += u64::from(
+                deleted_tenants.iter().any(|it| it == key.tenant.as_str()) || !there.await?,
+            );
         }
         Ok(gone)
     }
@@ -157,10 +183,12 @@ impl Member<'_> {
 
     /// Compares every object.
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
-        let tenants = match self.source_definition.has_tenants()? {
-            true => Some(self.copied(facts)?.into_iter().collect()),
-            false => None,
-        };
+        let (presence, mut copied) = (&self.seen.presence, self.copied(facts)?);
+        presence.include(&copied);
+        presence.refresh().await?;
+        copied.retain(|tenant| !presence.is_deleted(tenant));
+        let has_tenants = self.source_definition.has_tenants()?;
+        let tenants = has_tenants.then(|| copied.into_iter().collect());
         let skipped = match self.request.skip_references {
             true => self.source_definition.references()?,
             false => Vec::new(),
@@ -182,6 +210,7 @@ impl Member<'_> {
             merged: !self.owns_target(facts)?,
             keeps: self.request.keeps_existing(),
             began: self.began,
+            presence: Some(presence).filter(|it| has_tenants && it.may_activate),
             cut_over: facts
                 .cut_over_done()
                 .map(|done| (done.target_time, done.source_time)),
@@ -191,7 +220,14 @@ impl Member<'_> {
                 folder: self.target.folder.clone(),
             },
         };
-        let comparison = verify_copy(self.session, part);
+        let comparison = async {
+            let is_following = part.presence.is_some();
+            let found = verify_copy(self.session, part).await?;
+            if is_following {
+                self.source_guard.check().await?;
+            }
+            Ok(found)
+        };
         let made = stage::make(self.session, &self.target.folder, comparison).await;
         made.map_err(|error| error.within("source and target were not compared"))
     }

@@ -198,6 +198,17 @@ impl CollectionPlan {
         found: &Definition,
     ) -> Result<CollectionSource> {
         let (client, name) = (&self.ends.target, &self.request.name);
+        let tenants = self.active_in_target(session, found).await?;
+        Ok(Handle::new(session, client, name, found).source(Fields::Keys, tenants))
+    }
+
+    /// The active tenants that the job may write in the target.
+    pub async fn active_in_target(
+        &self,
+        session: &Session,
+        found: &Definition,
+    ) -> Result<Vec<Tenant>> {
+        let (client, name) = (&self.ends.target, &self.request.name);
         let policy = session.context().policy;
         let mut tenants = match found.has_tenants()? {
             true => active(&policy.run("list tenants", || client.tenants(name)).await?),
@@ -206,7 +217,7 @@ impl CollectionPlan {
         if let Some(own) = self.request.added_tenant().filter(|_| self.request.merge) {
             tenants.retain(|tenant| *tenant == own);
         }
-        Ok(Handle::new(session, client, name, found).source(Fields::Keys, tenants))
+        Ok(tenants)
     }
 
     fn warn_of_partial_move(&self, session: &Session) {
@@ -359,7 +370,10 @@ impl CollectionPlan {
         }
         self.check_permissions(session).await?;
         self.check_skipped_tenants(group)?;
-        if request.merge {
+        if request.sync.is_some() && !self.is_standby {
+            record::warn_of_failback(session, request, [&self.ends.source, target])?;
+        }
+        if request.merge || request.adopts {
             self.check_is_no_source(session, group).await?;
         }
         let own: Vec<_> = group

@@ -97,6 +97,9 @@ pub(super) struct MemberFacts {
     cut_over: Option<CutOver>,
     /// True once the collection is handed over to the user.
     pub is_released: bool,
+    /// True if a pattern had matched the source, and it was deleted during the job.
+    #[serde(default)]
+    pub is_source_deleted: bool,
     /// The result of [`Stage::FindIds`].
     pub distinct_ids: Option<u64>,
     /// The result of [`Stage::Sync`].
@@ -114,6 +117,9 @@ pub(super) struct Synced {
     pub tenants_deleted: u64,
     /// Inactive tenants that were left as they are, on request.
     pub tenants_skipped: u64,
+    /// Objects that lack only references to missing objects.
+    #[serde(default)]
+    pub dangling: u64,
     /// The objects that could not be copied, sorted. The next sync tries them again.
     pub rejects: Vec<Reject>,
     /// What else the standby lacks, one sentence each.

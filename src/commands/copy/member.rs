@@ -7,14 +7,17 @@ use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::{Comparison, SKEW, written_shape};
 use crate::commands::copy::expiry::Expiry;
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
-use crate::commands::copy::request::{ALIAS, COPIES_ALIASES, is_reshaped};
-use crate::commands::copy::source::{RecordedObjects, WrittenObjects};
+use crate::commands::copy::request::{
+    ALIAS, CATCH_UP, COPIES_ALIASES, is_reshaped, switches_aliases,
+};
+use crate::commands::copy::sent::Sent;
+use crate::commands::copy::source::{Matched, RecordedObjects, WrittenObjects};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::Guard;
-use crate::commands::live::source::{SourceState, list_aliases};
-use crate::commands::live::tenants::activation::{ActivatingSource, UNCOUNTED};
+use crate::commands::live::source::{Inactive, SourceState, list_aliases};
+use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable, UNCOUNTED};
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{
     Additions, ConflictSink, ContentHasher, ExistingObjects, Target, lost_blobs,
@@ -233,6 +236,11 @@ impl Member<'_> {
             tenants,
             &self.seen.to_activate,
         )
+        .following(&self.seen.presence)
+        .if_unreadable(match self.request.inactive {
+            Inactive::Skip => IfUnreadable::LeaveOut,
+            _ => IfUnreadable::Fail,
+        })
         .guarded(Some(self.source_guard.clone()))
     }
 
@@ -285,12 +293,42 @@ impl Member<'_> {
             false => sink.beginning_with(self.expected().unwrap_or(u64::MAX)),
         };
         let sink = target.resolving(sink, self.existing_objects(facts)?)?;
+        let now = Definitions {
+            source: self.source_definition.clone(),
+            target: facts.created()?.made.definition.clone(),
+        };
         let source = RecordedObjects {
+            sent: Sent::open(&target.folder, self.number, &self.comparison(&now, &[])?)?,
+            matched: self.matched()?,
             source,
             versions: self.versions()?,
             started: self.began - SKEW,
         };
         Ok((source, sink))
+    }
+
+    /// True if the target must equal the source at the end, because applications move to it.
+    pub fn is_move(&self) -> Result<bool> {
+        let state = self.target.folder.state()?;
+        Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
+    }
+
+    pub fn matched(&self) -> Result<Matched> {
+        let may_go = self.request.is_matched && !self.is_move()?;
+        Ok(Matched(may_go.then(|| self.seen.live.clone())))
+    }
+
+    /// Ends the work on a collection whose source was deleted. The target keeps what it has.
+    pub async fn leave_deleted(&self, facts: &mut MemberFacts) -> Result<()> {
+        let (target, name) = (&self.target, &self.request.collection);
+        for owed in obligations::owed_in(&target.folder, &self.source, name)? {
+            target.folder.discharge(&owed)?;
+        }
+        obligations::settle(self.session, &target.folder, &target.client, &target.name).await?;
+        target.inactive_tenants().await?;
+        target.inactive.forget()?;
+        (facts.is_released, facts.is_source_deleted) = (true, true);
+        target.release()
     }
 
     /// The versions of the source's objects that the target has.
@@ -321,6 +359,7 @@ impl Member<'_> {
             false => (Fields::Properties, None),
         };
         let source = WrittenObjects {
+            matched: self.matched()?,
             source: self.source(&self.copied(facts)?, fields).without_counts(),
             rejected,
             existing,

@@ -15,6 +15,7 @@ mod replicas;
 mod report;
 mod request;
 mod searchable;
+mod sent;
 mod source;
 mod sync;
 mod tenants;
@@ -118,6 +119,14 @@ pub(super) fn copy<'a>(
         let mut operation =
             CopyOperation::connect(driver.session, source, target, requests).await?;
         operation.access = driver.access;
+        let (identity, ends) = (&operation.identity, operation.servers()?);
+        Box::pin(sync::leftover::cancel_opposite(
+            driver.session,
+            identity,
+            [source, target],
+            ends,
+        ))
+        .await?;
         let mut driver = driver.clone();
         // A scheduler repeats the same command.
         if first(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
@@ -300,6 +309,14 @@ impl Operation for CopyOperation<'_> {
         let fate = earlier::recognise_targets(self.session, group, earlier).await?;
         if fate == Fate::Continues {
             earlier::check_may_resume(self.session, group, &earlier.state).await?;
+            if request::is_sync(&earlier.state) {
+                Box::pin(sync::check_not_promoted(
+                    self.session,
+                    group,
+                    &earlier.folder,
+                ))
+                .await?;
+            }
             earlier
                 .folder
                 .update_state(|state| note_wishes(group, state))?;
@@ -349,6 +366,9 @@ impl Operation for CopyOperation<'_> {
             state.address = Some(ends.target.address().to_owned());
             note_source(state, &ends.source, self.source.reached.as_ref());
             note_wishes(group, state);
+            if request::is_sync(state) {
+                sent::RECORDS_SENT.set(state);
+            }
             for (member, planned) in (0..).zip(group) {
                 request::note_vectors(&planned.selection.left_out, member, state);
                 if let Some(name) = &planned.aliased {
@@ -400,7 +420,8 @@ async fn give_up(verb: Copy<'_>, error: Error) -> Error {
     }
     take_back_all(verb.members.iter().map(|it| &it.target).collect(), &error).await;
     if verb.is_sync() {
-        // It may have changed a standby without a batch in its journal. The next sync replaces the job.
+        // A job that stays is replaced by the next sync.
+        let _ = sync::leftover::close_refused(&folder, &error);
         return error;
     }
     drop(verb);

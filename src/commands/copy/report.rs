@@ -12,7 +12,7 @@ use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::copy::request::{CATCH_UP, block_writes};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
-use crate::commands::receiver::FoundConflicts;
+use crate::commands::receiver::{FoundConflicts, dangling_note};
 use crate::commands::session::rejects;
 use crate::commands::session::rejects::SameReason;
 use crate::count::{counted, grouped};
@@ -33,6 +33,7 @@ pub(super) struct Judged {
 impl Member<'_> {
     pub(super) fn judge(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
         let (mut summary, rejects) = match &facts.synced {
+            _ if facts.is_source_deleted => (self.summarise_deleted(job), Vec::new()),
             Some(done) => (self.summarise_sync(job, done)?, done.rejects.clone()),
             None => self.judge_copy(job, facts)?,
         };
@@ -95,6 +96,22 @@ impl Member<'_> {
         Ok((self.summarise((job, tally), facts, &rejects)?, rejects))
     }
 
+    fn summarise_deleted(&self, job: &Job) -> Summary {
+        let (verdict, kept) = if self.is_standby {
+            (Verdict::Complete, "the standby stays")
+        } else {
+            (
+                Verdict::Incomplete,
+                "the target has only what was copied until then",
+            )
+        };
+        Summary {
+            verdict,
+            tally: job.tally_of(self.number),
+            notes: vec![format!("the source was deleted in the meantime; {kept}")],
+        }
+    }
+
     fn summarise_sync(&self, job: &Job, done: &Synced) -> Result<Summary> {
         let mut tally = job.tally_of(self.number);
         tally.accepted += done.copied;
@@ -115,6 +132,7 @@ impl Member<'_> {
             let tenants = counted(done.tenants_skipped, "inactive tenant");
             notes.push(format!("left out: {tenants}"));
         }
+        notes.extend(dangling_note(done.dangling));
         let mut verdict = judge_rejects(&done.rejects, 0, &mut notes);
         if !done.left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
@@ -143,7 +161,7 @@ impl Member<'_> {
     ) -> Result<Summary> {
         let mut notes = Vec::new();
         let mut verdict = judge_rejects(rejects, facts.changes()?.gone, &mut notes);
-        verdict = verdict.max(judge_changes(facts.changes()?, &mut notes));
+        verdict = verdict.max(judge_changes(facts.changes()?, self.is_move()?, &mut notes));
         notes.extend(self.request.subset.sentences(tally.accepted));
         let left_out = self.left_out(job, facts)?;
         if !left_out.is_empty() {
@@ -280,8 +298,8 @@ fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verd
     Verdict::Incomplete
 }
 
-/// Adds what applications have changed in the source in the meantime.
-fn judge_changes(changes: &Changes, notes: &mut Vec<String>) -> Verdict {
+/// Adds what applications have changed in the source in the meantime. Only a move must follow tenants and properties.
+fn judge_changes(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> Verdict {
     let incomplete = [
         (
             changes.added,
@@ -332,10 +350,13 @@ fn judge_changes(changes: &Changes, notes: &mut Vec<String>) -> Verdict {
             "deleted from the source in the meantime",
         ),
     ];
+    let lacks_objects = changes.total() + changes.uncounted > 0 || changes.has_unread_tenants;
     let mut verdict = Verdict::Complete;
     for (count, state, noun, what) in incomplete.into_iter().filter(|(count, ..)| *count > 0) {
         notes.push(format!("{state}: {} {what}", counted(count, noun)));
-        verdict = Verdict::Incomplete;
+        if is_move || lacks_objects {
+            verdict = Verdict::Incomplete;
+        }
     }
     if changes.lost > 0 {
         notes.push(format!(

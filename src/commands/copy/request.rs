@@ -28,6 +28,8 @@ const FORCE_SCHEMA: Flag = Flag::named("force schema");
 pub(super) const CATCH_UP: Flag = Flag::named("catch up");
 /// The job has begun to give its targets the aliases of their sources.
 pub(super) const COPIES_ALIASES: Flag = Flag::named("copies aliases");
+/// A sync has passed its checks, and has begun to write to its standbys.
+pub(super) const CHANGES_STANDBYS: Flag = Flag::named("changes standbys");
 /// The alias of `--switch-alias`.
 pub(super) const ALIAS: Note<String> = Note::named("alias");
 /// The collection that the alias led to when the user confirmed the plan.

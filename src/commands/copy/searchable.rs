@@ -9,6 +9,7 @@ use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::request::{CATCH_UP, block_writes};
+use crate::commands::copy::sent::Sent;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
@@ -18,7 +19,7 @@ use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Job};
 use crate::model::{Key, Tenant};
-use crate::pipe::{Budget, Reject, Selection};
+use crate::pipe::{Budget, Page, Reject, Selection};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// The number of objects that are read by their ids at once.
@@ -108,8 +109,15 @@ impl CopiedObjects<'_> {
         let mut readable = keys.to_vec();
         readable
             .retain(|key| active == [Tenant::NONE] || active.binary_search(&key.tenant).is_ok());
+        let sent = Sent::open(&member.target.folder, member.number, &copier.comparison)?;
+        let intend = |page: Page| {
+            sent.as_ref()
+                .map_or(Ok(()), |it| it.intend(&page))
+                .map(|()| page)
+        };
         for some in readable.chunks(BY_ID) {
-            results.push(Box::pin(copier.copy(member, some)).await?);
+            let page = intend(copier.comparison.source.read(some).await?)?;
+            results.push(Box::pin(copier.write(member, page)).await?);
         }
         let tenants = BTreeSet::from_iter(keys.iter().map(|key| key.tenant.clone()));
         let inactive = Vec::from_iter(&tenants & &member.seen.to_activate);
@@ -126,7 +134,7 @@ impl CopiedObjects<'_> {
                 .live
                 .pages(&source, vec![Bounds::ALL_KEYS], PAGE);
             while let Some(page) = pages.next().await? {
-                results.push(Box::pin(copier.write(member, wanted.of(page)?)).await?);
+                results.push(Box::pin(copier.write(member, intend(wanted.of(page)?)?)).await?);
             }
         }
         Ok(results

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crate::commands::copy::changes::Changes;
 use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
 use crate::commands::copy::member::Member;
-use crate::error::Result;
+use crate::commands::live::tenants::presence;
+use crate::error::{Error, Result};
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
@@ -70,7 +71,15 @@ impl Member<'_> {
                 (None, _) => found.new.push(tenant),
             }
         }
-        found.deleted = copied.into_keys().map(str::to_owned).collect();
+        // The list leaves out tenants that the key may not see.
+        let unlisted = Vec::from_iter(copied.into_keys().map(Tenant::named));
+        let deleted = presence::deleted(&self.source, &self.request.collection, &unlisted).await?;
+        if deleted.len() < unlisted.len() {
+            return Err(Error::transient(
+                "the list of tenants lacks one that exists",
+            ));
+        }
+        found.deleted = deleted.iter().map(Tenant::to_string).collect();
         found.active.sort();
         self.target.inactive.keep_active(&found.active).await?;
         Ok(found)

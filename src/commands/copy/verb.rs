@@ -46,6 +46,40 @@ impl Copy<'_> {
         self.members.iter().any(|it| it.request.sync.is_some())
     }
 
+    async fn run_stage(&self, stage: Stage, job: &Job, facts: &mut CopyFacts) -> Result<()> {
+        let mut group: Vec<Participant<'_>> = self.members.iter().zip(&mut facts.members).collect();
+        group.retain(|(member, facts)| {
+            // A later run may be the first to ask for the comparison.
+            let is_late = matches!(stage, Stage::Verify)
+                && facts.is_released
+                && facts.verification().is_err();
+            let is_for_all = matches!(stage, Stage::Sync | Stage::CheckStandbys);
+            !facts.is_source_deleted && (is_late || is_for_all || is_open(job, member, facts))
+        });
+        match stage {
+            Stage::Create => create(group).await?,
+            Stage::CheckStandbys => sync::check_standbys(&group).await?,
+            Stage::Sync => sync::sync(&mut group).await?,
+            Stage::CatchUp => {
+                // The long wait comes first, so that little changes after the last pass.
+                for (member, facts) in &group {
+                    let outcome = member.make_searchable(job, facts).await;
+                    outcome.map_err(|error| error.of_member(member.number))?;
+                }
+                migration::catch_up(&mut group).await?;
+            }
+            Stage::CutOver => migration::cut_over(job, &mut group).await?,
+            Stage::SwitchAlias => migration::switch_aliases(job, &mut group).await?,
+            _ => {
+                for (member, facts) in group {
+                    let outcome = run_one(stage, job, member, facts).await;
+                    outcome.map_err(|error| error.of_member(member.number))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn note_finished(&self, job: &Job, facts: &CopyFacts) -> Result<()> {
         let mut finished = Vec::new();
         for (member, facts) in self
@@ -245,33 +279,16 @@ impl Verb for Copy<'_> {
         facts
             .members
             .resize_with(self.members.len(), MemberFacts::default);
-        let mut group: Vec<Participant<'_>> = self.members.iter().zip(&mut facts.members).collect();
-        group.retain(|(member, facts)| {
-            // A later run may be the first to ask for the comparison.
-            let is_late = matches!(stage, Stage::Verify)
-                && facts.is_released
-                && facts.verification().is_err();
-            is_late || matches!(stage, Stage::Sync) || is_open(job, member, facts)
-        });
-        match stage {
-            Stage::Create => create(group).await?,
-            Stage::CheckStandbys => sync::check_standbys(&self.members).await?,
-            Stage::Sync => sync::sync(&mut group).await?,
-            Stage::CatchUp => {
-                // The long wait comes first, so that little changes after the last pass.
-                for (member, facts) in &group {
-                    let outcome = member.make_searchable(job, facts).await;
-                    outcome.map_err(|error| error.of_member(member.number))?;
+        while let Err(error) = Box::pin(self.run_stage(stage, job, &mut facts)).await {
+            let mut has_lost = false;
+            for (member, facts) in self.members.iter().zip(&mut facts.members) {
+                if !facts.is_source_deleted && member.matched()?.is_deleted(&error).await {
+                    member.leave_deleted(facts).await?;
+                    has_lost = true;
                 }
-                migration::catch_up(&mut group).await?;
             }
-            Stage::CutOver => migration::cut_over(job, &mut group).await?,
-            Stage::SwitchAlias => migration::switch_aliases(job, &mut group).await?,
-            _ => {
-                for (member, facts) in group {
-                    let outcome = run_one(stage, job, member, facts).await;
-                    outcome.map_err(|error| error.of_member(member.number))?;
-                }
+            if !has_lost {
+                return Err(error);
             }
         }
         if matches!(stage, Stage::Release) && !self.is_sync() {

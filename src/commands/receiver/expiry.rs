@@ -5,13 +5,17 @@ use jiff::Timestamp;
 use crate::commands::receiver::{Caution, Rules};
 use crate::count::counted;
 use crate::error::Result;
-use crate::model::{Definition, Filter};
+use crate::model::{Definition, Filter, Times};
 use crate::pipe::Selection;
 
 /// The test for the objects that had expired at some time.
 pub(in crate::commands) struct Expiry<'a> {
     definition: &'a Definition,
     test: String,
+    /// The property or the time from which a lifetime counts.
+    field: String,
+    /// The latest start of a lifetime that is over, in Unix milliseconds.
+    pub limit: i64,
 }
 
 impl<'a> Expiry<'a> {
@@ -26,9 +30,22 @@ impl<'a> Expiry<'a> {
             .unwrap_or(0)
             .saturating_mul(1_000);
         let limit = Timestamp::from_millisecond(time.saturating_sub(lifetime)).ok();
-        let test = |(name, limit)| format!("{name} <= \"{limit}\"");
-        let test = settings["deleteOn"].as_str().zip(limit).map(test);
-        Ok(test.map(|test| Expiry { definition, test }))
+        let rule = settings["deleteOn"].as_str().zip(limit);
+        Ok(rule.map(|(field, limit)| Expiry {
+            definition,
+            test: format!("{field} <= \"{limit}\""),
+            field: field.to_owned(),
+            limit: limit.as_millisecond(),
+        }))
+    }
+
+    /// When the lifetime of an object has started; `None` if a property says that.
+    pub fn start(&self, times: Times) -> Option<i64> {
+        match self.field.as_str() {
+            "_creationTimeUnix" => Some(times.created),
+            "_lastUpdateTimeUnix" => Some(times.updated),
+            _ => None,
+        }
     }
 
     /// The selected objects that have expired.

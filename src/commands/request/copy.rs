@@ -54,6 +54,12 @@ pub struct CopyOptions {
     /// Set to keep the target as a standby, with the most that one run may delete there.
     #[serde(default)]
     pub(crate) sync: Option<MaxDeletes>,
+    /// True to take an existing collection without a record as the standby.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) adopts: bool,
+    /// True if the user has not named the source, so that its deletion does not stop the others.
+    #[serde(skip)]
+    pub(crate) is_matched: bool,
     /// Stands for `reshape` in a job that has recorded only the changed definition: the hash of the changes.
     pub(crate) reshape_hash: Option<String>,
 }
@@ -80,6 +86,8 @@ impl CopyOptions {
             block_writes: None,
             tenant_for_all: None,
             sync: None,
+            adopts: false,
+            is_matched: false,
             reshape_hash: None,
         }
     }
@@ -97,17 +105,26 @@ pub struct BlockWrites {
 }
 
 /// The most objects that one sync may delete in a standby.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum MaxDeletes {
+    /// A tenth, or a few objects that are less than half.
+    #[default]
+    Default,
     Objects(u64),
     /// Of the objects in the standby.
     Percent(f64),
 }
 
 impl MaxDeletes {
+    pub const TENTH: MaxDeletes = MaxDeletes::Percent(10.0);
+    const FEW: u64 = 5;
+
     pub fn allows(self, deleted: u64, of: u64) -> bool {
         match self {
+            MaxDeletes::Default => {
+                Self::TENTH.allows(deleted, of) || deleted <= Self::FEW && deleted * 2 < of
+            }
             MaxDeletes::Objects(most) => deleted <= most,
             MaxDeletes::Percent(most) => deleted as f64 * 100.0 <= most * of as f64,
         }
@@ -117,6 +134,7 @@ impl MaxDeletes {
 impl fmt::Display for MaxDeletes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            MaxDeletes::Default => Self::TENTH.fmt(f),
             MaxDeletes::Objects(most) => write!(f, "{most}"),
             MaxDeletes::Percent(most) => write!(f, "{most}%"),
         }

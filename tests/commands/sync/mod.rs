@@ -2,6 +2,8 @@
 
 mod computed;
 mod crashes;
+mod failover;
 mod histories;
+mod living;
 mod sites;
 mod standbys;

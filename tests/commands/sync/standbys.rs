@@ -53,8 +53,8 @@ fn a_later_sync_writes_only_what_has_changed() {
 }
 
 #[test]
-fn only_verify_finds_a_change_without_a_new_time() {
-    let sites = Sites::synced(20, &[]);
+fn verify_finds_a_single_change_without_a_new_time() {
+    let sites = Sites::synced(300, &[]);
     let source = sites.source.store();
     update(
         source,
@@ -62,7 +62,6 @@ fn only_verify_finds_a_change_without_a_new_time() {
         &json!({"title": "quiet"}),
         0,
     );
-    sites.sync_without_writes("", 0, "0 objects copied");
     assert_says(&sites.sync("--verify").with(0), "1 object copied");
     sites.assert_equal("Article", "");
 }

@@ -82,7 +82,12 @@ fn options(args: &CopyArgs, names: Names, reshape: Reshape) -> CopyOptions {
             drain: args.changes.drain,
         }),
         tenant_for_all: args.tenant_for_all.clone(),
-        sync: args.changes.sync.then_some(args.changes.max_deletes),
+        sync: args
+            .changes
+            .sync
+            .then_some(args.changes.max_deletes.unwrap_or_default()),
+        adopts: args.changes.adopt,
+        is_matched: !names::is_typed(args, &names.source),
         ..CopyOptions::new(names.source, names.target)
     }
 }

@@ -45,6 +45,12 @@ pub(super) fn ends(args: &CopyArgs) -> Result<(Written, Written)> {
     Ok((server(source), server(target)))
 }
 
+/// True if the user has written the name of this collection, not only a pattern for it.
+pub(super) fn is_typed(args: &CopyArgs, name: &CollectionName) -> bool {
+    let is_it = |end: &String| CollectionName::parse(split(end).1).is_ok_and(|it| it == *name);
+    args.to.is_none() || args.ends.iter().any(is_it)
+}
+
 /// The profile and the name or pattern.
 fn split(end: &str) -> (Option<&str>, &str) {
     end.split_once(':')
@@ -131,12 +137,7 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
         // When the command is repeated, a pattern may match the targets of its first run.
         let renamed = all.iter().filter(|it| it.source != it.target);
         let targets: Vec<CollectionName> = renamed.map(|it| it.target.clone()).collect();
-        let is_typed = |name: &CollectionName| {
-            patterns
-                .iter()
-                .any(|it| CollectionName::parse(it).is_ok_and(|it| it == *name))
-        };
-        all.retain(|it| is_typed(&it.source) || !targets.contains(&it.source));
+        all.retain(|it| is_typed(args, &it.source) || !targets.contains(&it.source));
     }
     Ok(all)
 }

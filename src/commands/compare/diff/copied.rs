@@ -1,6 +1,7 @@
 //! Compares source and target at the end of a copy. Applications may have changed both.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::end::Seen;
 use super::live::{KEPT, NAMED, is_new, of_target};
@@ -9,6 +10,7 @@ use super::{Wanted, compare};
 use crate::archive::Selection;
 use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::live::tenants::activation::TenantsToActivate;
+use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::{CollectionName, Key, Renames, Tenant, Times};
@@ -40,7 +42,9 @@ pub(crate) struct CopiedPart<'a> {
     pub cut_over: Option<(i64, i64)>,
     /// Inactive tenants of the source that are activated to read them.
     pub to_activate: TenantsToActivate,
-    /// The same for the target.
+    /// Set to read the tenants of the source as they are at each moment. The caller identifies it afterwards.
+    pub presence: Option<&'a Arc<Presence>>,
+    /// Inactive tenants of the target that are activated to read them.
     pub to_activate_in_target: TenantsToActivate,
 }
 
@@ -51,7 +55,10 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     let mut one = one.map_err(of_target)?;
     one.allow_activation(part.to_activate_in_target);
     let mut two = Seen::of_collection(session, part.source, part.source_name).await?;
-    two.allow_activation(part.to_activate);
+    match part.presence {
+        Some(presence) => two.follow(presence, &part.to_activate.folder),
+        None => two.allow_activation(part.to_activate),
+    }
     two.select(&part.selection);
     if let Some(tenant) = part.tenant_for_all {
         part.selection.tenants = Some([Tenant::NONE, tenant.clone()].into());

@@ -11,6 +11,8 @@ use crate::weaviate::{TenantState, TenantStatus};
 
 /// The maximum number of inactive tenants of a collection that are active at the same time.
 const WINDOW: usize = 8;
+/// The maximum number of all tenants in a window. It is read again if one of them is deleted or deactivated meanwhile.
+const MAX_TENANTS: usize = 64;
 
 /// Consecutive tenants that are handled together. The windows of a collection cover all keys.
 #[derive(Default)]
@@ -30,7 +32,7 @@ pub(super) fn windows(
         activated += usize::from(needs_activation(&tenant));
         let end = Key::of(ObjectId::MAX).in_tenant(&tenant);
         window.tenants.push(tenant);
-        if activated == WINDOW {
+        if activated == WINDOW || window.tenants.len() == MAX_TENANTS {
             window.until = Some(end.clone());
             windows.push(std::mem::take(&mut window));
             (window.after, activated) = (Some(end), 0);

@@ -11,21 +11,23 @@ use crate::commands::copy::changes::Contents;
 use crate::commands::copy::facts::Synced;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
+use crate::commands::copy::request::CHANGES_STANDBYS;
 use crate::commands::copy::sync::activation::{Activated, Window, names, windows};
-use crate::commands::copy::sync::scan::Scan;
+use crate::commands::copy::sync::record;
+use crate::commands::copy::sync::scan::{Scan, next_keys};
 use crate::commands::copy::sync::searchable::SyncedObjects;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
-use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::{Version, VersionReader};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::source::{Inactive, list_aliases};
-use crate::commands::receiver::lost_blobs;
+use crate::commands::live::tenants::inactive::CREATED_AT_ONCE;
+use crate::commands::receiver::{Dangling, lost_blobs};
 use crate::count::{counted, some_of};
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::job::Verdict;
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Key, Renames, Tenant};
 use crate::pipe::{Page, Reject, Selection};
 use crate::sync::Mutex;
 use crate::weaviate::{Effect, TenantState, TenantStatus, version_numbers};
@@ -39,6 +41,8 @@ pub(super) struct Follower<'a> {
 
     /// The objects that could not be copied, with the reasons.
     rejected: Mutex<BTreeMap<Key, String>>,
+    /// The objects that lack only references to missing objects. Each sync looks for those again.
+    dangling: Mutex<BTreeSet<Key>>,
     /// The number of changed objects that the source has deleted since the scan.
     vanished: AtomicU64,
     done: Mutex<&'a mut Synced>,
@@ -46,46 +50,54 @@ pub(super) struct Follower<'a> {
 
 /// Copies and deletes the objects of all standbys. Those of one tenant are handled together, because they may refer to each
 /// other.
-pub(super) async fn follow_objects(group: &[Follower<'_>]) -> Result<()> {
+pub(super) async fn follow_objects(group: &mut [Follower<'_>]) -> Result<()> {
     let tenants = group.iter().flat_map(|it| &it.scan.tenants).cloned();
     let wakes = |tenant: &Tenant| {
         let mut pairs = group.iter().filter_map(|it| it.standby.tenants.get(tenant));
         pairs.any(|it| it.wakes_source() || it.is_inactive_in_standby())
     };
-    let has_references = group.iter().any(|it| it.copier.writes_references());
     for window in windows(tenants.collect(), wakes) {
-        let mut activated: Vec<Activated> = group.iter().map(|_| Activated::default()).collect();
-        let outcome = async {
-            for (follower, done) in group.iter().zip(&mut activated) {
-                follower.activate(&window, has_references, done).await?;
+        while let Err(error) = follow_activated(group, &window).await {
+            let mut has_lost = false;
+            for follower in &mut *group {
+                has_lost |= follower.standby.notice_lost_tenants(&error).await?;
+                follower
+                    .rejected
+                    .lock()
+                    .retain(|key, _| follower.standby.follows(&key.tenant));
             }
-            follow_window(group, &window).await?;
-            for follower in group {
-                follower.make_searchable(&window).await?;
+            if !has_lost {
+                return Err(error);
             }
-            Ok(())
-        };
-        let mut outcome = outcome.await;
-        for (follower, done) in group.iter().zip(activated) {
-            outcome = outcome.and(follower.standby.deactivate(done).await);
         }
-        outcome?;
     }
     Ok(())
+}
+
+async fn follow_activated(group: &[Follower<'_>], window: &Window) -> Result<()> {
+    let has_references = group.iter().any(|it| it.copier.writes_references());
+    let mut activated: Vec<Activated> = group.iter().map(|_| Activated::default()).collect();
+    let outcome = async {
+        for (follower, done) in group.iter().zip(&mut activated) {
+            follower.activate(window, has_references, done).await?;
+        }
+        follow_window(group, window).await?;
+        for follower in group {
+            follower.make_searchable(window).await?;
+        }
+        Ok(())
+    };
+    let mut outcome = outcome.await;
+    for (follower, done) in group.iter().zip(activated) {
+        outcome = outcome.and(follower.standby.deactivate(done).await);
+    }
+    outcome
 }
 
 async fn follow_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
     // A centroid is computed from the vectors that the standby has at that moment.
     let mut ordered = Vec::from_iter(group);
-    ordered.sort_by_key(|it| {
-        !it.copier
-            .comparison
-            .target
-            .shape
-            .centroids
-            .vectors
-            .is_empty()
-    });
+    ordered.sort_by_key(|it| it.has_centroids());
     for follower in ordered {
         follower.follow_window(window).await?;
     }
@@ -120,20 +132,28 @@ impl<'a> Follower<'a> {
             .event(&Event::Stage { doing: &doing });
         let created = standby.new_tenants();
         let deleted = standby.tenants_where(|it| it.treatment == Treatment::Delete);
-        standby.record_ends();
-        standby.record.about.tenants.extend(created.iter().cloned());
-        standby.record.about.deleted_tenants = deleted.iter().cloned().collect();
-        standby.record.save()?;
+        let about = &mut standby.record.about;
+        about.tenants.extend(created.iter().cloned());
+        about.last_created = about.last_created.max(scan.counts.last_created);
+        about.deleted_tenants = deleted.iter().cloned().collect();
+        standby.record_ends()?;
+        let target = &member.target;
+        target
+            .folder
+            .update_state(|state| CHANGES_STANDBYS.set(state))?;
+        if let count @ 1.. = scan.counts.losses.overwritten {
+            let (count, name) = (counted(count, "object"), &target.name);
+            member.session.warn(&format!(
+                "the sync overwrites {count} of which `{name}` may have the later version"
+            ));
+        }
         let new = standby.new_properties()?;
         if !new.is_empty() {
             standby.now.target = member.add_properties(&new).await?;
         }
         // The server adds new members of nested objects to the definition by itself.
-        member
-            .target
-            .guard
-            .change(|marks| marks.definition = None)?;
-        replace_tenants(member, &deleted, &created).await?;
+        target.guard.change(|marks| marks.definition = None)?;
+        replace_tenants(member, &standby, &deleted, &created).await?;
         for tenant in &deleted {
             standby.tenants.remove(tenant);
         }
@@ -145,13 +165,14 @@ impl<'a> Follower<'a> {
             scan.tenants
                 .extend(standby.tenants_where(|it| it.treatment == Treatment::Follow));
         }
-        done.deleted += scan.counts.in_deleted_tenants;
+        done.deleted += scan.counts.losses.in_deleted_tenants;
         done.tenants_created += created.len() as u64;
         done.tenants_deleted += deleted.len() as u64;
         Ok(Follower {
             copier: Copier::new(member, &standby.now, standby.comparison(&[])?)?,
 
             rejected: Mutex::default(),
+            dangling: Mutex::default(),
             vanished: AtomicU64::new(0),
             done: Mutex::new(done),
             member,
@@ -197,7 +218,7 @@ impl<'a> Follower<'a> {
     ) -> Result<()> {
         let (standby, changed) = (&self.standby, &self.scan.tenants);
         let source = standby.tenants_in(window, |tenant, it| {
-            changed.contains(tenant) && it.wakes_source()
+            (has_references || changed.contains(tenant)) && it.wakes_source()
         });
         let inactive = standby.tenants_in(window, |tenant, it| {
             (has_references || changed.contains(tenant)) && it.is_inactive_in_standby()
@@ -218,7 +239,7 @@ impl<'a> Follower<'a> {
             if !vanished.is_empty() {
                 let more = vanished.len() as u64;
                 let all = self.vanished.fetch_add(more, Ordering::Relaxed) + more;
-                self.standby.check_deletions(&self.scan, all)?;
+                self.standby.check_losses(&self.scan.counts.losses, all)?;
                 self.delete(&vanished).await?;
             }
         }
@@ -226,13 +247,13 @@ impl<'a> Follower<'a> {
     }
 
     async fn next_batch(&self, keys: &mut VersionReader<'_>) -> Result<Option<Vec<Key>>> {
-        let mut batch = Vec::new();
-        while batch.len() < self.batch_size()
-            && let Some((key, _)) = keys.next().await?
-        {
-            batch.push(key);
+        while let Some(mut batch) = next_keys(keys, self.batch_size()).await? {
+            batch.retain(|key| self.standby.follows(&key.tenant));
+            if !batch.is_empty() {
+                return Ok(Some(batch));
+            }
         }
-        Ok((!batch.is_empty()).then_some(batch))
+        Ok(None)
     }
 
     fn rejected_in(&self, window: &Window) -> Vec<Key> {
@@ -249,7 +270,7 @@ impl<'a> Follower<'a> {
     async fn delete(&self, keys: &[Key]) -> Result<()> {
         self.member.session.stop.check()?;
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
-        standby.read_own(comparison, keys).await?;
+        let found = standby.read_own(comparison, keys).await?;
         let record = &standby.record;
         record.intend(
             keys.iter()
@@ -257,7 +278,8 @@ impl<'a> Follower<'a> {
                 .collect(),
         )?;
         let deleted = self.copier.delete(self.member, keys).await?;
-        self.done.lock().deleted += deleted.len() as u64;
+        self.done.lock().deleted +=
+            deleted.iter().filter(|key| found.contains_key(key)).count() as u64;
         record.source.set(&deleted, Version::Deleted)?;
         let mut kept = keys.to_vec();
         kept.retain(|key| deleted.binary_search(key).is_err());
@@ -283,8 +305,10 @@ impl<'a> Follower<'a> {
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
         self.member.session.stop.check()?;
         let page = comparison.source.readable(keys).await?;
-        let ours = standby.contents(&comparison.source, &page)?;
+        let mut ours = standby.contents(&comparison.source, &page)?;
         let theirs = standby.read_own(comparison, keys).await?;
+        let dangling = self.only_dangling(&ours, &theirs).await?;
+        ours.retain(|key, _| !dangling.contains(key));
         let mut rejects = page.unreadable.clone();
         rejects.extend(self.write(page, &ours, &theirs).await?);
         let failed: BTreeMap<Key, String> =
@@ -303,7 +327,9 @@ impl<'a> Follower<'a> {
             let versions = complete.map(|(key, it)| (key.clone(), version(it.times.updated)));
             standby.record.source.add(versions)?;
         }
-        let is_in_source = |key: &Key| ours.contains_key(key) || failed.contains_key(key);
+        let is_in_source = |key: &Key| {
+            ours.contains_key(key) || failed.contains_key(key) || dangling.contains(key)
+        };
         // One that neither end has any more is not missing.
         let is_settled = |key: &Key| is_in_source(key) || !theirs.contains_key(key);
         let (settled, extra): (Vec<Key>, _) = keys.iter().cloned().partition(is_settled);
@@ -315,27 +341,36 @@ impl<'a> Follower<'a> {
         Ok(extra)
     }
 
+    /// The objects that the standby has but for references to objects that the source lacks, too.
+    async fn only_dangling(&self, ours: &Contents, theirs: &Contents) -> Result<Vec<Key>> {
+        let policy = &self.copier.comparison.policy;
+        let mut dangling = Dangling::at(&self.member.source, policy, Renames::default());
+        let mut found = Vec::new();
+        for (key, content) in ours {
+            if let Some(copy) = theirs.get(key).filter(|it| !content.equals(it))
+                && dangling.explains(key, content, copy).await?
+            {
+                found.push(key.clone());
+            }
+        }
+        self.standby.record.source.set(&found, Version::Uncertain)?;
+        self.dangling.lock().extend(found.iter().cloned());
+        Ok(found)
+    }
+
+    fn has_centroids(&self) -> bool {
+        let shape = &self.copier.comparison.target.shape;
+        !shape.centroids.vectors.is_empty()
+    }
+
     /// Those of these objects whose centroids an interrupted sync may have left out of the index. The server would undo a
     /// change of the vector alone, so they are written again.
     fn centroids_in_doubt(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
         let mut doubted = BTreeSet::new();
-        if self
-            .copier
-            .comparison
-            .target
-            .shape
-            .centroids
-            .vectors
-            .is_empty()
-        {
+        if !self.has_centroids() {
             return Ok(doubted);
         }
-        let keys = BTreeSet::from_iter(keys);
-        let before = keys.first().and_then(|first| {
-            let id = ObjectId::from_u128(first.id.to_u128().checked_sub(1)?);
-            Some(Key::of(id).in_tenant(&first.tenant))
-        });
-        let mut versions = self.standby.record.source.between(before, None);
+        let mut versions = self.standby.record.source.around(keys);
         for key in keys {
             if versions.of(key)? == Some(Version::Uncertain) {
                 doubted.insert(key.clone());
@@ -366,7 +401,14 @@ impl<'a> Follower<'a> {
         }
         let mut sorted: Vec<Key> = intents.iter().map(|(key, _)| key.clone()).collect();
         sorted.sort();
-        self.standby.record.intend(intents)?;
+        let record = &self.standby.record;
+        if record.about.source_shards.is_empty() {
+            let replaced = theirs.iter().filter(|(key, _)| differing.contains(*key));
+            record
+                .replaced
+                .add(replaced.map(|(key, it)| (key.clone(), Version::Updated(it.fingerprint()))))?;
+        }
+        record.intend(intents)?;
         let mut rejects = Vec::new();
         if !differing.is_empty() {
             let selection = Arc::new(Selection {
@@ -411,14 +453,19 @@ impl<'a> Follower<'a> {
         let unread = self
             .standby
             .tenants_where(|it| it.treatment == Treatment::Skip && !is_wanted(it));
-        if !unread.is_empty() {
-            let names: Vec<&str> = unread.iter().map(Tenant::as_str).collect();
-            let count = counted(names.len() as u64, "inactive or offloaded tenant");
-            left_out.push(format!(
-                "not synced: {count}, which cannot be read: {}",
-                some_of(&names)
-            ));
-        }
+        left_out.extend(not_synced(
+            &unread,
+            "inactive or offloaded tenant",
+            "cannot be read",
+        ));
+        let hidden = self
+            .standby
+            .tenants_where(|it| it.treatment == Treatment::Hidden);
+        left_out.extend(not_synced(
+            &hidden,
+            "tenant",
+            "the key may not see in the source",
+        ));
         let rejected = std::mem::take(&mut *self.rejected.lock());
         let searches = member.target.judge_searches(&mut Vec::new())?;
         if rejected.is_empty() && left_out.is_empty() && searches == Verdict::Complete {
@@ -426,6 +473,7 @@ impl<'a> Follower<'a> {
         }
         self.standby.record.save()?;
         let mut done = self.done.lock();
+        done.dangling = self.dangling.lock().len() as u64;
         done.rejects = rejected
             .into_iter()
             .map(|(key, reason)| Reject { key, reason })
@@ -440,7 +488,7 @@ impl<'a> Follower<'a> {
         for status in [TenantStatus::Hot, TenantStatus::Cold] {
             let wanted = is_active(Some(status));
             let differing = self.standby.tenants_where(|it| {
-                it.treatment != Treatment::Ignore
+                matches!(it.treatment, Treatment::Follow | Treatment::Skip)
                     && it.standby.is_some()
                     && is_active(it.source) == wanted
                     && is_active(it.standby) != wanted
@@ -461,15 +509,56 @@ impl<'a> Follower<'a> {
         let (aliases, unlisted) = policy.run("list aliases", list).await?;
         let version = version_numbers(&member.version).unwrap_or_default();
         let make = || member.target.make_aliases(&aliases, version);
-        let mut missing = policy.run("create aliases", make).await?.sentences();
+        let mut left = policy.run("create aliases", make).await?;
+        for alias in std::mem::take(&mut left.taken) {
+            match policy
+                .run("move an alias", || self.move_alias(&alias))
+                .await
+            {
+                Ok(true) => {}
+                Err(error) if error.kind() != Kind::Unauthorised => return Err(error),
+                _ => left.taken.push(alias),
+            }
+        }
+        let mut missing = left.sentences();
         missing.extend(unlisted.map(|why| format!("the aliases were not copied: {why}")));
         Ok(missing)
     }
+
+    /// Takes an alias from another standby of the same server. False if something else has its name.
+    async fn move_alias(&self, alias: &str) -> Result<bool> {
+        let (member, target) = (self.member, &self.member.target);
+        let Some(old) = target
+            .client
+            .alias_target(&CollectionName::parse(alias)?)
+            .await?
+        else {
+            return Ok(false);
+        };
+        if !record::is_standby(member.session, &old, [&member.source, &target.client])? {
+            return Ok(false);
+        }
+        target.client.point_alias(alias, &target.name).await?;
+        let note = format!(
+            "alias `{alias}` now leads to `{}`, as in the source",
+            target.name
+        );
+        member.session.reporter.event(&Event::Note(&note));
+        Ok(true)
+    }
+}
+
+/// The sentence for tenants that stay as they are against the user's wish.
+fn not_synced(tenants: &[Tenant], noun: &str, which: &str) -> Option<String> {
+    let names: Vec<&str> = tenants.iter().map(Tenant::as_str).collect();
+    let count = counted(names.len() as u64, noun);
+    (!names.is_empty()).then(|| format!("not synced: {count}, which {which}: {}", some_of(&names)))
 }
 
 /// Deletes tenants of the standby, and creates others.
 async fn replace_tenants(
     member: &Member<'_>,
+    standby: &Standby<'_>,
     deleted: &[Tenant],
     created: &[Tenant],
 ) -> Result<()> {
@@ -477,6 +566,8 @@ async fn replace_tenants(
     if !deleted.is_empty() {
         // Without the source, every tenant would look deleted.
         member.source_guard.check().await?;
+        target.guard.check().await?;
+        Box::pin(standby.check_own_tenants(deleted)).await?;
         let deleted = names(deleted);
         let delete = || target.client.delete_tenants(&target.name, &deleted);
         policy.run("delete tenants", delete).await?;
@@ -486,7 +577,7 @@ async fn replace_tenants(
         status: TenantStatus::Hot,
     };
     let created: Vec<TenantState> = names(created).into_iter().map(active).collect();
-    for some in created.chunks(1_000) {
+    for some in created.chunks(CREATED_AT_ONCE) {
         let create = || target.client.create_tenants(&target.name, some);
         policy.run("create tenants", create).await?;
     }

@@ -6,6 +6,10 @@
 
 mod activation;
 mod apply;
+pub(super) mod leftover;
+mod lifetimes;
+mod losses;
+mod own;
 pub(super) mod record;
 pub(super) mod repaired;
 mod scan;
@@ -13,10 +17,12 @@ mod searchable;
 mod standby;
 mod tenants;
 
+use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::facts::{MemberFacts, Synced};
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::Participant;
+use crate::commands::copy::sent::Sent;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::Version;
@@ -25,6 +31,8 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::job::Job;
+use crate::journal::JobFolder;
+use crate::weaviate::Collection;
 use apply::Follower;
 use record::{About, Appender, Record};
 use standby::Standby;
@@ -41,15 +49,60 @@ pub(super) async fn describe(
     let mut standby = Standby::of_plan(session, planned).await?;
     let scan = session.stop.cuts_short(standby.scan()).await?;
     standby.describe(&scan, plan)?;
-    standby.check_deletions(&scan, 0)
+    standby.check_losses(&scan.counts.losses, 0)
 }
 
 /// Refuses what the sync of the existing standbys would refuse.
-pub(super) async fn check_standbys(members: &[Member<'_>]) -> Result<()> {
-    for member in members.iter().filter(|member| member.is_standby) {
+pub(super) async fn check_standbys(group: &[Participant<'_>]) -> Result<()> {
+    for (member, _) in group.iter().filter(|(member, _)| member.is_standby) {
         let mut standby = Standby::of_member(member).await?;
         let scan = standby.scan().await?;
-        standby.check_deletions(&scan, 0)?;
+        standby.check_losses(&scan.counts.losses, 0)?;
+    }
+    Ok(())
+}
+
+/// Refuses to continue a sync that creates standbys if applications have written to any of its targets since it stopped.
+pub(super) async fn check_not_promoted(
+    session: &Session,
+    group: &[CollectionPlan],
+    folder: &JobFolder,
+) -> Result<()> {
+    let job = folder.id();
+    let hint =
+        format!("if applications use it now, stop the syncs and run `elysiactl jobs cancel {job}`");
+    for (member, planned) in (0..).zip(group) {
+        let (request, target) = (&planned.request, &planned.ends.target);
+        let Collection::Found(found) = &planned.there else {
+            continue;
+        };
+        if planned.is_standby {
+            match Standby::of_plan(session, planned).await?.scan().await {
+                Err(error) if error.kind() == Kind::Mismatch => return Err(error.with_hint(hint)),
+                scanned => scanned?,
+            };
+            continue;
+        }
+        let active = planned.active_in_target(session, found).await?;
+        let (source, tenants) = (
+            planned.seen.live.clone(),
+            (&active[..], planned.renames.clone()),
+        );
+        let comparison = Comparison::new(session, request, source, (target, found), tenants)?
+            .only(&planned.selection);
+        if let Some(sent) = Sent::open(folder, member, &comparison)?
+            && let Some(key) = session
+                .stop
+                .cuts_short(sent.first_of_others(&comparison.target))
+                .await?
+        {
+            let error = standby::promoted(
+                &request.name,
+                target,
+                &format!("object {key} was added or changed"),
+            );
+            return Err(error.with_hint(format!("{hint}; otherwise pass --restart")));
+        }
     }
     Ok(())
 }
@@ -63,7 +116,8 @@ pub(super) async fn record_standby(
     let doing = "record the versions in the standby";
     member.session.reporter.event(&Event::Stage { doing });
     member.target.guard.check().await?;
-    let record = Record::create(member, About::new(member, facts.created()?)?)?;
+    member.target.count_what_is_left().await?;
+    let mut record = Record::create(member, About::of_created(member, facts.created()?)?)?;
     let copied = member.versions()?;
     copied.set(&Vec::from_iter(member.rejected(facts)?), Version::Uncertain)?;
     let (mut versions, mut count) = (copied.between(None, None), 0);
@@ -130,14 +184,14 @@ async fn sync_once(members: &[&Member<'_>], results: &mut [Synced]) -> Result<()
     for member in members {
         let mut standby = Standby::of_member(member).await?;
         let scan = standby.scan().await?;
-        standby.check_deletions(&scan, 0)?;
+        standby.check_losses(&scan.counts.losses, 0)?;
         scanned.push((*member, standby, scan));
     }
     let mut followers = Vec::new();
     for ((member, standby, scan), done) in scanned.into_iter().zip(results) {
         followers.push(Follower::begin(member, standby, scan, done).await?);
     }
-    apply::follow_objects(&followers).await?;
+    apply::follow_objects(&mut followers).await?;
     for follower in followers {
         follower.finish().await?;
     }

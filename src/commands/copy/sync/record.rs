@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::facts::Created;
@@ -18,13 +19,15 @@ use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::Event;
 use crate::job::Identity;
 use crate::journal::{Claim, StandbyFolder};
-use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::weaviate::Client;
 
 const VERSION: u32 = 1;
 const SOURCE: &str = "source-versions";
 const STANDBY: &str = "standby-versions";
 const INTENTS: &str = "intents";
+const LIFETIMES: &str = "lifetimes";
+const REPLACED: &str = "replaced";
 const COMPACTED: &str = "compacted";
 /// The number of versions that are added to a file at once.
 const AT_ONCE: usize = 2_000;
@@ -54,17 +57,38 @@ pub(super) struct About {
     pub deleted_tenants: BTreeSet<Tenant>,
     /// When the last complete sync started, in Unix seconds.
     pub synced: Option<i64>,
+    /// The latest creation time that a sync has seen in the source.
+    #[serde(default)]
+    pub last_created: Option<i64>,
 }
 
 impl About {
-    /// Describes a target that the job has created.
-    pub fn new(member: &Member<'_>, created: &Created) -> Result<Self> {
+    /// Describes a standby without tenants, whose shards are unknown.
+    pub fn new(
+        request: &CopyOptions,
+        [source, standby]: [&Client; 2],
+        source_definition: &Definition,
+    ) -> Result<Self> {
         Ok(About {
             version: VERSION,
-            source_address: member.source.address().to_owned(),
-            standby_address: member.target.client.address().to_owned(),
-            settings: settings(&member.request)?,
-            source_definition: member.source_definition.clone(),
+            source_address: source.address().to_owned(),
+            standby_address: standby.address().to_owned(),
+            settings: settings(request)?,
+            source_definition: source_definition.clone(),
+            source_shards: Vec::new(),
+            standby_shards: Vec::new(),
+            removed: BTreeSet::new(),
+            tenants: BTreeSet::new(),
+            deleted_tenants: BTreeSet::new(),
+            synced: None,
+            last_created: None,
+        })
+    }
+
+    /// Describes a target that the job has created.
+    pub fn of_created(member: &Member<'_>, created: &Created) -> Result<Self> {
+        let ends = [&*member.source, &*member.target.client];
+        Ok(About {
             source_shards: member.seen.incarnation.shards.clone(),
             standby_shards: member.target.guard.marks().shards,
             removed: created.removed.clone(),
@@ -73,8 +97,7 @@ impl About {
                 .iter()
                 .map(|it| Tenant::named(&it.name))
                 .collect(),
-            deleted_tenants: BTreeSet::new(),
-            synced: None,
+            ..About::new(&member.request, ends, &member.source_definition)?
         })
     }
 
@@ -86,7 +109,7 @@ impl About {
         let unreadable = |why: String| {
             let path = folder.file("");
             let message = format!("cannot read the record in `{}`: {why}", path.display());
-            refused(message, "delete that folder and the standby to start over")
+            refused(message, "delete that folder, and pass --adopt")
         };
         let about: About =
             serde_json::from_slice(&text).map_err(|why| unreadable(why.to_string()))?;
@@ -140,18 +163,68 @@ pub(in crate::commands::copy) fn check(
     find(session, request, ends).map(drop)
 }
 
-/// The record of an existing target. Refuses if there is none, or if it belongs to another request.
+/// The record of the collection with this name, if it is a standby of the server `source`.
+fn between(
+    session: &Session,
+    name: &CollectionName,
+    [source, standby]: [&Client; 2],
+) -> Result<Option<About>> {
+    let mut all = all_named(session, name)?
+        .into_iter()
+        .map(|(_, about)| about);
+    Ok(all.find(|it| {
+        it.source_address == source.address() && it.standby_address == standby.address()
+    }))
+}
+
+/// True if syncs between these servers have written the collection.
+pub(super) fn is_standby(
+    session: &Session,
+    name: &CollectionName,
+    ends: [&Client; 2],
+) -> Result<bool> {
+    Ok(between(session, name, ends)?.is_some())
+}
+
+/// Before a first sync: warns if it leads back to the server that its source has followed.
+pub(in crate::commands::copy) fn warn_of_failback(
+    session: &Session,
+    request: &CopyOptions,
+    [source, target]: [&Client; 2],
+) -> Result<()> {
+    let name = &request.collection;
+    let leads_back = |it: &About| {
+        source.address() != target.address() || it.settings.source == request.name.as_str()
+    };
+    if let Some(about) = between(session, name, [target, source])?.filter(leads_back) {
+        let time = about
+            .synced
+            .and_then(|time| Timestamp::from_second(time).ok());
+        let time = time.map(|time| format!(" ({time})")).unwrap_or_default();
+        let (old, address) = (&about.settings.source, target.address());
+        session.warn(&format!("`{name}` was the standby of `{old}` at {address}; what was written there after the last complete sync{time} is not in this copy"));
+    }
+    Ok(())
+}
+
+/// The record of an existing target; `None` if it is to be adopted. Refuses if there is none, or if it belongs to another
+/// request.
 fn find(
     session: &Session,
     request: &CopyOptions,
     [source, standby]: [&Client; 2],
-) -> Result<(StandbyFolder, About)> {
+) -> Result<Option<(StandbyFolder, About)>> {
     let (name, address) = (&request.name, standby.address());
     let mut all = all_named(session, name)?;
+    // After a failover, the source has a record with the same name.
+    all.retain(|(_, it)| it.standby_address != source.address() || *name != request.collection);
     let position = all
         .iter()
         .position(|(_, about)| about.standby_address == address);
     let Some(position) = position.or((session.is_moved && all.len() == 1).then_some(0)) else {
+        if request.adopts {
+            return Ok(None);
+        }
         let state = session.state.path().display();
         let message =
             format!("`{name}` exists at {address}, and `{state}` has no record of it as a standby");
@@ -162,7 +235,10 @@ fn find(
             ),
             _ => "pass the --state-dir of the earlier syncs".to_owned(),
         };
-        return Err(refused(message, &format!("{hint}; {START_OVER}")));
+        return Err(refused(
+            message,
+            &format!("{hint}, or --adopt to compare it with the source and keep it; {START_OVER}"),
+        ));
     };
     let (folder, about) = all.swap_remove(position);
     let differences = about.settings.differences(&settings(request)?);
@@ -189,7 +265,7 @@ fn find(
             "pass --moved if the source has a new address",
         ));
     }
-    Ok((folder, about))
+    Ok(Some((folder, about)))
 }
 
 /// An open record. No other run can open it.
@@ -202,8 +278,23 @@ pub(super) struct Record {
     /// For an object that is being written: the fingerprint of its contents in the place of a time. For one that is being
     /// deleted: [`Version::Uncertain`].
     intents: Versions,
+    /// When their times to live have started in the source, if those count from the server's own times.
+    pub lifetimes: Versions,
+    /// The fingerprints of the contents that syncs have overwritten last, if no shards identify the source.
+    pub replaced: Versions,
+    /// True until the record of an adopted collection is saved. It takes the versions that the collection has.
+    pub is_adopted: bool,
     folder: StandbyFolder,
-    _claim: Claim,
+    _claim: Option<Claim>,
+}
+
+impl Drop for Record {
+    fn drop(&mut self) {
+        if self.is_adopted {
+            // A folder without its `record.json` does not count.
+            let _ = self.remove();
+        }
+    }
 }
 
 /// What a sync may have left of one object in the standby.
@@ -227,15 +318,50 @@ impl Record {
             .new_standby(&request.name, member.target.folder.id());
         let claim = folder.claim(&session.state)?;
         folder.create()?;
-        Record::of(folder, claim, about)
+        Record::of(folder, Some(claim), about)
     }
 
     /// Opens the record that [`find`] finds.
-    pub fn open(session: &Session, request: &CopyOptions, ends: [&Client; 2]) -> Result<Self> {
-        let claim = find(session, request, ends)?.0.claim(&session.state)?;
+    pub fn open(
+        session: &Session,
+        request: &CopyOptions,
+        ends: [&Client; 2],
+    ) -> Result<Option<Self>> {
+        let found = find(session, request, ends)?;
+        let claim = found
+            .map(|(folder, _)| folder.claim(&session.state))
+            .transpose()?;
         // Another run may have changed it before the claim.
-        let (folder, about) = find(session, request, ends)?;
-        Record::of(folder, claim, about)
+        let found = find(session, request, ends)?;
+        found
+            .map(|(folder, about)| Record::of(folder, claim, about))
+            .transpose()
+    }
+
+    /// An empty record for a collection that has none. It is deleted unless it is saved.
+    pub fn adopt(session: &Session, name: &CollectionName, about: About) -> Result<Self> {
+        let folder = session.state.adopted_standby(name);
+        let claim = (!session.is_dry_run)
+            .then(|| folder.claim(&session.state))
+            .transpose()?;
+        folder.create()?;
+        let mut record = Record::of(folder, claim, about)?;
+        record.is_adopted = true;
+        Ok(record)
+    }
+
+    /// Opens the record of earlier syncs from the target of this request to its source.
+    pub fn opposite(
+        session: &Session,
+        request: &CopyOptions,
+        [source, target]: [&Client; 2],
+    ) -> Result<Option<Self>> {
+        match between(session, &request.collection, [target, source])? {
+            Some(about) if about.settings.source == request.name.as_str() => {
+                Record::at(session, &request.collection, source.address())
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Opens the record of the standby with this name and address, whatever its source.
@@ -247,28 +373,37 @@ impl Record {
         let claim = folder.claim(&session.state)?;
         let about = About::read(&folder)?;
         about
-            .map(|about| Record::of(folder, claim, about))
+            .map(|about| Record::of(folder, Some(claim), about))
             .transpose()
     }
 
-    fn of(folder: StandbyFolder, claim: Claim, about: About) -> Result<Self> {
+    fn of(folder: StandbyFolder, claim: Option<Claim>, about: About) -> Result<Self> {
         Ok(Record {
             about,
             source: Versions::open(&folder.file(SOURCE))?,
             standby: Versions::open(&folder.file(STANDBY))?,
             intents: Versions::open(&folder.file(INTENTS))?,
+            lifetimes: Versions::open(&folder.file(LIFETIMES))?,
+            replaced: Versions::open(&folder.file(REPLACED))?,
+            is_adopted: false,
             folder,
             _claim: claim,
         })
     }
 
     /// Makes the whole record durable.
-    pub fn save(&self) -> Result<()> {
+    pub fn save(&mut self) -> Result<()> {
         self.make_durable()?;
         let text = serde_json::to_vec(&self.about).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the standby").with_cause(cause)
         })?;
+        self.is_adopted = false;
         self.folder.save(&text)
+    }
+
+    /// Deletes the record.
+    pub fn remove(&self) -> Result<()> {
+        self.folder.remove()
     }
 
     fn make_durable(&self) -> Result<()> {
@@ -282,6 +417,8 @@ impl Record {
             (SOURCE, &mut self.source),
             (STANDBY, &mut self.standby),
             (INTENTS, &mut self.intents),
+            (LIFETIMES, &mut self.lifetimes),
+            (REPLACED, &mut self.replaced),
         ] {
             let compacted = Versions::open(&self.folder.file(COMPACTED))?;
             compacted.clear()?;
@@ -301,12 +438,7 @@ impl Record {
 
     /// What is recorded about these objects, which must be sorted.
     pub fn expected(&self, keys: &[Key]) -> Result<Vec<Expected>> {
-        let before = keys.first().and_then(|key| {
-            let id = ObjectId::from_u128(key.id.to_u128().checked_sub(1)?);
-            Some(Key::of(id).in_tenant(&key.tenant))
-        });
-        let mut versions = self.standby.between(before.clone(), keys.last().cloned());
-        let mut intents = self.intents.between(before, keys.last().cloned());
+        let (mut versions, mut intents) = (self.standby.around(keys), self.intents.around(keys));
         let expected = |key: &Key| {
             Ok(Expected {
                 version: versions.of(key)?,
@@ -329,6 +461,10 @@ impl Record {
     /// Records the versions that these objects now have in the standby, and forgets their intents.
     pub fn confirm(&self, versions: Vec<(Key, Version)>) -> Result<()> {
         let keys: Vec<Key> = versions.iter().map(|(key, _)| key.clone()).collect();
+        for file in [&self.lifetimes, &self.replaced] {
+            let deleted = versions.iter().filter(|it| it.1 == Version::Deleted);
+            file.add(deleted.cloned())?;
+        }
         self.standby.add(versions)?;
         self.standby.make_durable()?;
         self.intents.set(&keys, Version::Deleted)

@@ -8,18 +8,22 @@ use jiff::Timestamp;
 use crate::archive::Assurance;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::activation::{Activated, Window, windows};
+use crate::commands::copy::sync::losses::Losses;
+use crate::commands::copy::sync::own::OwnObjects;
 use crate::commands::copy::sync::record::Appender;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
-use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
+use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::assurance::ReplicaCheck;
-use crate::count::{counted, grouped};
-use crate::error::{Error, Kind, Result};
+use crate::commands::receiver::Content;
+use crate::error::Result;
 use crate::event::{Event, Plan};
 use crate::model::{Key, Tenant};
-use crate::weaviate::CollectionSource;
+
+/// The number of objects with unchanged update times whose contents each run compares.
+const SAMPLE: u64 = 100;
 
 /// What differs between a source and its standby.
 pub(super) struct Scan {
@@ -32,17 +36,33 @@ pub(super) struct Scan {
     pub counts: Counts,
     /// The least that a read of the source has shown about its replicas.
     pub assurance: Option<Assurance>,
+    /// The sample has one of this many unchanged objects.
+    stride: u64,
 }
 
-/// Numbers of objects.
-#[derive(Clone, Copy, Default)]
+/// What the listings have shown so far.
+#[derive(Clone, Default)]
 pub(super) struct Counts {
-    /// In the standby.
-    all: u64,
+    pub losses: Losses,
     changed: u64,
-    deleted: u64,
-    /// In tenants that the source no longer has.
-    pub in_deleted_tenants: u64,
+    /// The number of unchanged objects, from a random start.
+    unchanged: u64,
+    is_sample_different: bool,
+    /// Whether any object of both ends was created in the source before the last sync; `None` if they share none.
+    has_old_objects: Option<bool>,
+    /// True if a contested object has contents that the standby has or has had.
+    has_known_contents: bool,
+    /// The latest creation time in the source.
+    pub last_created: Option<i64>,
+}
+
+/// The objects of a window whose contents the scan looks at.
+struct ToRead {
+    /// Some with unchanged update times.
+    sample: Vec<Key>,
+    /// Those of which the standby may have the later version.
+    contested: Versions,
+    deleted: Versions,
 }
 
 impl Standby<'_> {
@@ -57,12 +77,38 @@ impl Standby<'_> {
         }
         self.check_ends()?;
         self.tidy_record().await?;
+        let scan = Box::pin(self.scan_windows()).await?;
+        // Only its objects identify a collection with tenants.
+        let is_new = self.record.about.source_shards.is_empty()
+            && scan.counts.has_old_objects == Some(false);
+        if !is_new && !scan.counts.is_sample_different {
+            return Ok(scan);
+        }
+        if !is_new {
+            let name = &self.request.collection;
+            self.session.warn(&format!("objects of `{name}` have changed without a new update time; all contents are compared"));
+        }
+        (self.is_source_new, self.has_silent_changes) = (is_new, !is_new);
+        let mut scan = Box::pin(self.scan_windows()).await?;
+        if is_new && !scan.counts.has_known_contents {
+            // An import has replaced every object. A restore would have brought some back.
+            (self.is_source_new, scan.counts.losses.overwritten) = (false, 0);
+        }
+        Ok(scan)
+    }
+
+    async fn scan_windows(&mut self) -> Result<Scan> {
+        let stride = self.record.source.count().await?.div_ceil(SAMPLE).max(1);
         let mut scan = Scan {
             changed: self.record.scratch()?,
             deleted: self.record.scratch()?,
             tenants: BTreeSet::new(),
-            counts: Counts::default(),
+            counts: Counts {
+                unchanged: fastrand::u64(..stride),
+                ..Counts::default()
+            },
             assurance: None,
+            stride,
         };
         let wakes_standby = |it: TenantPair| it.lists_standby && it.is_inactive_in_standby();
         let wakes = |tenant: &Tenant| {
@@ -70,16 +116,23 @@ impl Standby<'_> {
             pair.is_some_and(|it| it.wakes_source() || wakes_standby(*it))
         };
         for window in windows(self.tenants.keys().cloned().collect(), wakes) {
-            let source = self.tenants_in(&window, |_, it| it.wakes_source());
-            let standby = self.tenants_in(&window, |_, it| wakes_standby(it));
-            let mut activated = Activated::default();
-            let outcome = async {
-                self.activate(&source, &standby, &mut activated).await?;
-                let scanned = self.scan_window(&window, &mut scan);
-                self.session.stop.cuts_short(scanned).await
-            };
-            let outcome = outcome.await;
-            outcome.and(self.deactivate(activated).await)?;
+            loop {
+                let source = self.tenants_in(&window, |_, it| it.wakes_source());
+                let standby = self.tenants_in(&window, |_, it| wakes_standby(it));
+                let mut activated = Activated::default();
+                let outcome = async {
+                    self.activate(&source, &standby, &mut activated).await?;
+                    let scanned = self.scan_window(&window, &mut scan);
+                    self.session.stop.cuts_short(scanned).await
+                };
+                let outcome = outcome.await;
+                let deactivated = self.deactivate(activated).await;
+                match outcome {
+                    Err(error)
+                        if deactivated.is_ok() && self.notice_lost_tenants(&error).await? => {}
+                    outcome => break outcome.and(deactivated)?,
+                }
+            }
         }
         Ok(scan)
     }
@@ -88,111 +141,186 @@ impl Standby<'_> {
     /// because the source is asked once more before it is written or deleted.
     async fn scan_window(&self, window: &Window, scan: &mut Scan) -> Result<()> {
         let followed = self.tenants_in(window, |_, it| it.treatment == Treatment::Follow);
-        let source = self.comparison(&followed)?;
-        let standby = self.comparison(&self.tenants_in(window, |_, it| it.lists_standby))?;
+        let listed = self.tenants_in(window, |_, it| it.lists_standby);
+        let (source, standby) = (self.comparison(&followed)?, self.comparison(&listed)?);
         let (waiting, name) = (source.policy.apart(), &self.request.collection);
         let mut check = ReplicaCheck::new(self.session, &waiting, self.source, name, followed);
-        let before = scan.counts;
         loop {
             check.begin().await?;
-            scan.counts = before;
-            self.list(window, (&source, &standby), scan).await?;
+            let own = OwnObjects::new(self, window, &standby, &listed);
+            let (mut counts, to_read) = self.list(window, &source, own, scan).await?;
             if let ControlFlow::Break(assurance) = check.end().await? {
+                Box::pin(self.read_contents(&source, &to_read, &scan.deleted, &mut counts)).await?;
                 if matches!(scan.assurance, None | Some(Assurance::Proven)) {
                     scan.assurance = assurance;
                 }
+                scan.counts = counts;
                 return Ok(());
             }
         }
     }
 
+    /// Adds the keys of a window to the scan. Returns its counts with those of the window.
     async fn list(
         &self,
         window: &Window,
-        (source, standby): (&Comparison, &Comparison),
+        source: &Comparison,
+        own: OwnObjects<'_>,
         scan: &mut Scan,
-    ) -> Result<()> {
-        let size = source.source.keys.keys_at_once();
-        let (after, until) = (&window.after, &window.until);
-        let recorded = self.record.standby.between(after.clone(), until.clone());
-        let listed = Keys::of(&standby.policy, &standby.target.keys).at_once(size);
-        let own = OwnObjects {
-            standby: self,
-            comparison: standby,
-            keys: KeyMerge::new(recorded, listed),
-            suspects: Vec::new(),
+    ) -> Result<(Counts, ToRead)> {
+        let (record, mut counts) = (&self.record, scan.counts.clone());
+        let mut to_read = ToRead {
+            sample: Vec::new(),
+            contested: record.scratch()?,
+            deleted: record.scratch()?,
         };
-        let listed = Keys::of(&source.policy, &source.source.keys).at_once(size);
-        let mut keys = KeyMerge::new(listed, own);
-        let mut copied = self.record.source.between(after.clone(), until.clone());
-        let (mut changed, mut deleted) = (Appender::to(&scan.changed), Appender::to(&scan.deleted));
+        let size = source.source.keys.keys_at_once();
+        let mut keys = KeyMerge::new(
+            Keys::of(&source.policy, &source.source.keys).at_once(size),
+            own,
+        );
+        let of_opposite = self
+            .opposite
+            .as_ref()
+            .map_or(&record.source, |it| &it.source);
+        let [mut copied, mut sent_back, mut starts] =
+            [&record.source, of_opposite, &record.lifetimes]
+                .map(|it| it.between(window.after.clone(), window.until.clone()));
+        let mut files = [
+            &scan.changed,
+            &to_read.contested,
+            &to_read.deleted,
+            &record.lifetimes,
+        ]
+        .map(Appender::to);
+        let [changed, contested, deleted, new_starts] = &mut files;
         let trusts_versions = !self.request.verify && !self.has_outdated_versions()?;
-        let counts = &mut scan.counts;
+        let expiry = self.expiry()?;
         while let Some((key, pair)) = keys.next().await? {
-            counts.all += u64::from(!matches!(pair, Pair::First(_)));
-            let treatment = self.tenants.get(&key.tenant).map(|it| it.treatment);
-            let (keys, count) = match pair {
-                Pair::Both(times, ())
-                    if trusts_versions
-                        && copied.of(&key)? == Some(Version::Updated(times.updated)) =>
-                {
-                    continue;
-                }
-                Pair::Both(..) | Pair::First(_) => (&mut changed, &mut counts.changed),
-                Pair::Second(()) if treatment == Some(Treatment::Follow) => {
-                    (&mut deleted, &mut counts.deleted)
-                }
-                Pair::Second(()) => {
-                    counts.in_deleted_tenants += u64::from(treatment == Some(Treatment::Delete));
-                    continue;
-                }
+            let (times, version) = match pair {
+                Pair::Both(times, version) => (Some(times), Some(version)),
+                Pair::First(times) => (Some(times), None),
+                Pair::Second(version) => (None, Some(version)),
             };
-            *count += 1;
+            let losses = &mut counts.losses;
+            losses.all += u64::from(version.is_some());
+            let is_unsynced = record.is_adopted && sent_back.of(&key)? != version;
+            let Some(times) = times else {
+                match self.tenants.get(&key.tenant).map(|it| it.treatment) {
+                    Some(Treatment::Delete) => losses.in_deleted_tenants += 1,
+                    Some(Treatment::Follow) => {
+                        losses.deleted += 1;
+                        scan.tenants.insert(key.tenant.clone());
+                        deleted.push(key.clone(), Version::Uncertain)?;
+                    }
+                    _ => continue,
+                }
+                if is_unsynced {
+                    losses.unsynced.get_or_insert(key);
+                }
+                continue;
+            };
+            let start = expiry
+                .as_ref()
+                .and_then(|it| it.start(times))
+                .map(Version::Updated);
+            if let Some(start) = start.filter(|_| self.folder.is_some())
+                && starts.of(&key)? != Some(start)
+            {
+                new_starts.push(key.clone(), start)?;
+            }
+            counts.last_created = counts.last_created.max(Some(times.created));
+            if version.is_some() {
+                let known = match copied.of(&key)? {
+                    Some(Version::Updated(time)) => Some(time),
+                    _ => None,
+                };
+                let is_old = record
+                    .about
+                    .last_created
+                    .max(known)
+                    .is_none_or(|it| times.created <= it);
+                counts.has_old_objects = counts.has_old_objects.max(Some(is_old));
+                if trusts_versions && known == Some(times.updated) {
+                    counts.unchanged += 1;
+                    to_read
+                        .sample
+                        .extend(counts.unchanged.is_multiple_of(scan.stride).then_some(key));
+                    continue;
+                }
+                if is_unsynced || self.is_source_new || known > Some(times.updated) {
+                    contested.push(key.clone(), Version::Uncertain)?;
+                }
+            } else if is_unsynced {
+                // The sync would undo its deletion.
+                losses.overwritten += 1;
+                losses.unsynced.get_or_insert(key.clone());
+            }
+            counts.changed += 1;
             scan.tenants.insert(key.tenant.clone());
-            keys.push(key, Version::Uncertain)?;
+            changed.push(key, Version::Uncertain)?;
         }
-        changed.finish()?;
-        deleted.finish()
+        files.into_iter().try_for_each(Appender::finish)?;
+        Ok((counts, to_read))
+    }
+
+    /// Completes the counts, and adds the deleted objects to `to_delete`.
+    async fn read_contents(
+        &self,
+        comparison: &Comparison,
+        to_read: &ToRead,
+        to_delete: &Versions,
+        counts: &mut Counts,
+    ) -> Result<()> {
+        for keys in to_read.sample.chunks(comparison.group()) {
+            let mut copied = self.record.source.around(keys);
+            for (key, ours) in self.differing(comparison, keys).await? {
+                counts.is_sample_different |=
+                    copied.of(&key)? == Some(Version::Updated(ours.times.updated));
+            }
+        }
+        let losses = &mut counts.losses;
+        let mut contested = to_read.contested.between(None, None);
+        while let Some(keys) = next_keys(&mut contested, comparison.group()).await? {
+            let differing = self.differing(comparison, &keys).await?;
+            counts.has_known_contents |= differing.len() < keys.len();
+            let mut replaced = self.record.replaced.around(&keys);
+            for (key, ours) in differing {
+                counts.has_known_contents |=
+                    replaced.of(&key)? == Some(Version::Updated(ours.fingerprint()));
+                losses.overwritten += 1;
+                if self.record.is_adopted {
+                    losses.unsynced.get_or_insert(key);
+                }
+            }
+        }
+        let mut deleted = to_read.deleted.between(None, None);
+        while let Some(keys) = next_keys(&mut deleted, comparison.group()).await? {
+            losses.expired += self.count_expired(comparison, &keys).await?;
+            to_delete.set(&keys, Version::Uncertain)?;
+        }
+        Ok(())
+    }
+
+    /// Those of these objects that both ends have with different contents, in order, as the source has them.
+    async fn differing(
+        &self,
+        comparison: &Comparison,
+        keys: &[Key],
+    ) -> Result<Vec<(Key, Content)>> {
+        let mut ours =
+            self.contents(&comparison.source, &comparison.source.readable(keys).await?)?;
+        let theirs = self.read(comparison, keys).await?;
+        let differing = keys.iter().filter_map(|key| {
+            let (ours, theirs) = ours.remove(key).zip(theirs.get(key))?;
+            (!ours.equals_without_computed(theirs)).then(|| (key.clone(), ours))
+        });
+        Ok(differing.collect())
     }
 
     /// The tenants that the standby gets.
     pub fn new_tenants(&self) -> Vec<Tenant> {
         self.tenants_where(|it| it.treatment == Treatment::Follow && it.standby.is_none())
-    }
-
-    pub fn tenants_where(&self, holds: impl Fn(TenantPair) -> bool) -> Vec<Tenant> {
-        let found = self.tenants.iter().filter(|(_, pair)| holds(**pair));
-        found.map(|(tenant, _)| tenant.clone()).collect()
-    }
-
-    /// Refuses more deletions than `--max-deletes` allows: those of the scan, and `later` ones.
-    pub fn check_deletions(&self, scan: &Scan, later: u64) -> Result<()> {
-        let counts = scan.counts;
-        let deleted = counts.deleted + counts.in_deleted_tenants + later;
-        let Some(limit) = self
-            .request
-            .sync
-            .filter(|it| !it.allows(deleted, counts.all))
-        else {
-            return Ok(());
-        };
-        let (source, name) = (&self.request.collection, &self.request.name);
-        let tenants = self
-            .tenants_where(|it| it.treatment == Treatment::Delete)
-            .len() as u64;
-        let cause = match tenants {
-            _ if self.is_source_new => format!("; `{source}` was deleted and re-created"),
-            0 => String::new(),
-            _ => format!("; `{source}` has lost {}", counted(tenants, "tenant")),
-        };
-        let message = format!(
-            "the sync would delete {} of {} in `{name}`, and --max-deletes allows {limit}{cause}",
-            grouped(deleted),
-            counted(counts.all, "object")
-        );
-        Err(Error::new(Kind::Declined, message)
-            .with_kept("the standby still has them")
-            .with_hint(format!("if the source has lost them by accident, copy them back; otherwise pass --max-deletes {deleted}")))
     }
 
     /// Adds to a plan what the sync would do.
@@ -201,10 +329,10 @@ impl Standby<'_> {
         if let Some(time) = synced.and_then(|time| Timestamp::from_second(time).ok()) {
             plan.field("last complete sync", time);
         }
-        let counts = scan.counts;
+        let (counts, losses) = (&scan.counts, &scan.counts.losses);
         plan.number("objects to compare", counts.changed).number(
             "objects to delete",
-            counts.deleted + counts.in_deleted_tenants,
+            losses.deleted + losses.in_deleted_tenants,
         );
         let treated = |treatment| self.tenants_where(|it| it.treatment == treatment);
         for (what, tenants) in [
@@ -224,53 +352,16 @@ impl Standby<'_> {
     }
 }
 
-/// The objects of a standby. Fails if the listing shows a change that no sync has made.
-struct OwnObjects<'a> {
-    standby: &'a Standby<'a>,
-    comparison: &'a Comparison,
-    /// The record and the listing.
-    keys: KeyMerge<VersionReader<'a>, Keys<'a, CollectionSource>>,
-    /// The objects on which both disagree. A stale replica or an interrupted sync may be the cause.
-    suspects: Vec<Key>,
-}
-
-impl OwnObjects<'_> {
-    async fn check_suspects(&mut self) -> Result<()> {
-        let suspects = std::mem::take(&mut self.suspects);
-        self.standby
-            .read_own(self.comparison, &suspects)
-            .await
-            .map(drop)
+/// The next keys of a file, at most `size`; `None` at its end.
+pub(super) async fn next_keys(
+    keys: &mut VersionReader<'_>,
+    size: usize,
+) -> Result<Option<Vec<Key>>> {
+    let mut batch = Vec::new();
+    while batch.len() < size
+        && let Some((key, _)) = keys.next().await?
+    {
+        batch.push(key);
     }
-
-    /// True if the standby has the tenant of this object, and it is not listed.
-    fn is_unlisted(&self, key: &Key) -> bool {
-        let pair = self.standby.tenants.get(&key.tenant);
-        pair.is_some_and(|it| it.standby.is_some() && !it.lists_standby)
-    }
-}
-
-impl KeyStream for OwnObjects<'_> {
-    type Value = ();
-    type Error = Error;
-
-    async fn next(&mut self) -> Next<(), Error> {
-        while let Some((key, pair)) = self.keys.next().await? {
-            if self.suspects.len() >= self.comparison.group() {
-                self.check_suspects().await?;
-            }
-            match pair {
-                Pair::Both(version, times) if version == Version::Updated(times.updated) => {}
-                Pair::Both(..) | Pair::Second(_) => self.suspects.push(key.clone()),
-                Pair::First(_) if self.is_unlisted(&key) => {}
-                Pair::First(_) => {
-                    let counts = self.standby.record.about.has(&key.tenant);
-                    self.suspects.extend(counts.then_some(key));
-                    continue;
-                }
-            }
-            return Ok(Some((key, ())));
-        }
-        self.check_suspects().await.map(|()| None)
-    }
+    Ok((!batch.is_empty()).then_some(batch))
 }

@@ -10,18 +10,19 @@ use crate::commands::copy::changes::{Comparison, Contents, End, computed_vectors
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry;
 use crate::commands::copy::member::{Definitions, Member};
-use crate::commands::copy::sync::record::{Record, START_OVER};
+use crate::commands::copy::sync::record::{About, Record, START_OVER};
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
 use crate::commands::listing::versions::Version;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::lookup;
+use crate::commands::live::tenants::presence;
 use crate::commands::receiver::{Additions, ContentHasher};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Key, Renames, Tenant, stored_name};
 use crate::pipe::{Page, Selection};
-use crate::weaviate::{Client, TenantStatus, definition_holds, with_properties};
+use crate::weaviate::{Client, TenantStatus, definition_holds, with_names, with_properties};
 
 /// Both ends of a sync, as they were at the start of its scan.
 pub(super) struct Standby<'a> {
@@ -33,6 +34,8 @@ pub(super) struct Standby<'a> {
     /// The job; `None` in a dry run, which changes neither the record nor the states of tenants.
     pub folder: Option<&'a JobFolder>,
     pub record: Record,
+    /// After a failover: the record of the syncs in the other direction.
+    pub opposite: Option<Record>,
     pub now: Definitions,
     selection: Selection,
     /// Only [`Tenant::NONE`] in a collection without tenants.
@@ -43,6 +46,8 @@ pub(super) struct Standby<'a> {
     pub started: i64,
     /// True if the source was deleted and re-created since the last sync.
     pub is_source_new: bool,
+    /// True if objects have changed in the source without a new update time.
+    pub has_silent_changes: bool,
     /// The names of the shards of source and standby.
     shards: [Vec<String>; 2],
 }
@@ -89,7 +94,20 @@ impl<'a> Standby<'a> {
         let one = LiveEnd::look(session, source, &request.collection).await?;
         let two = LiveEnd::look(session, target, &request.name).await?;
         let selection = request.subset.selection(&one.definition)?;
-        Ok(Standby {
+        let record = match record {
+            Some(record) => record,
+            None => {
+                let about = About::new(request, [source, target], &one.definition)?;
+                Record::adopt(
+                    session,
+                    &request.name,
+                    two.adopted(request, renames, about)?,
+                )?
+            }
+        };
+        let mut standby = Standby {
+            opposite: Record::opposite(session, request, [source, target])?,
+            has_silent_changes: false,
             selection: expiry::alive(selection, &one.definition, source_time)?,
             tenants: tenants::pair(request, [one.tenants, two.tenants], folder.is_some()),
             is_source_new: are_different(&record.about.source_shards, &one.shards),
@@ -107,7 +125,78 @@ impl<'a> Standby<'a> {
             folder,
             record,
             source_time,
-        })
+        };
+        for tenant in standby.tenants_where(|it| it.treatment == Treatment::Delete) {
+            let treatment = standby
+                .treatment_of_unlisted(&tenant, Treatment::Delete)
+                .await?;
+            standby
+                .tenants
+                .entry(tenant)
+                .and_modify(|it| it.treatment = treatment);
+        }
+        Ok(standby)
+    }
+
+    /// A list leaves out the tenants that the key may not see, so only the server's word for a name counts.
+    async fn treatment_of_unlisted(
+        &self,
+        tenant: &Tenant,
+        if_deleted: Treatment,
+    ) -> Result<Treatment> {
+        if *tenant == Tenant::NONE || !self.now.source.has_tenants()? {
+            return Ok(Treatment::Ignore);
+        }
+        let (policy, name) = (self.session.context().policy, &self.request.collection);
+        let ask = || presence::deleted(self.source, name, std::slice::from_ref(tenant));
+        match policy.run("check tenants", ask).await {
+            Ok(deleted) if deleted.is_empty() => Ok(Treatment::Ignore),
+            Ok(_) => Ok(if_deleted),
+            Err(error) if error.kind() == Kind::Unauthorised => Ok(Treatment::Hidden),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// After an error: takes note of the followed tenants that were deleted or deactivated in the source. True if there
+    /// are any. The next sync deletes them.
+    pub async fn notice_lost_tenants(&mut self, error: &Error) -> Result<bool> {
+        if error.kind() != Kind::SourceRefused || !self.now.source.has_tenants()? {
+            return Ok(false);
+        }
+        let now = list_tenants(self.session, self.source, &self.request.collection).await?;
+        let mut has_lost = false;
+        for (tenant, then) in self.tenants.clone() {
+            let pair = match now.get(&tenant).copied() {
+                status if then.treatment != Treatment::Follow || status == then.source => continue,
+                Some(TenantStatus::Hot) => continue,
+                None => TenantPair {
+                    treatment: self
+                        .treatment_of_unlisted(&tenant, Treatment::Ignore)
+                        .await?,
+                    ..then
+                },
+                status => TenantPair::new(
+                    self.request,
+                    &tenant,
+                    [status, then.standby],
+                    self.folder.is_some(),
+                ),
+            };
+            self.tenants.insert(tenant, pair);
+            has_lost = true;
+        }
+        Ok(has_lost)
+    }
+
+    pub fn tenants_where(&self, holds: impl Fn(TenantPair) -> bool) -> Vec<Tenant> {
+        let found = self.tenants.iter().filter(|(_, pair)| holds(**pair));
+        found.map(|(tenant, _)| tenant.clone()).collect()
+    }
+
+    pub fn follows(&self, tenant: &Tenant) -> bool {
+        self.tenants
+            .get(tenant)
+            .is_some_and(|it| it.treatment == Treatment::Follow)
     }
 
     /// Refuses a standby that was replaced or has tenants of others, and a source that it cannot follow.
@@ -127,6 +216,19 @@ impl<'a> Standby<'a> {
                 .with_kept("nothing was changed")
                 .with_hint(START_OVER));
         }
+        let is_compared =
+            |it: TenantPair| matches!(it.treatment, Treatment::Follow | Treatment::Delete);
+        if self.record.is_adopted
+            && self.folder.is_some()
+            && let Some(tenant) = self
+                .tenants_where(|it| it.standby.is_some() && !is_compared(it))
+                .first()
+        {
+            let message = format!("cannot adopt `{name}` without comparing its tenant `{tenant}`");
+            return Err(Error::new(Kind::Mismatch, message)
+                .with_kept("nothing was changed")
+                .with_hint("select all its tenants, and pass --activate-tenants"));
+        }
         let settings = |definition| with_properties(definition, &BTreeSet::new());
         let (before, now) = (
             settings(&about.source_definition)?,
@@ -143,7 +245,7 @@ impl<'a> Standby<'a> {
     /// A change of the source's definition after which its objects do not fit the standby.
     fn incompatible_change(&self) -> Result<Option<String>> {
         let (before, now) = (&self.record.about.source_definition, &self.now.source);
-        if before.has_tenants()? != now.has_tenants()? {
+        if self.now.target.has_tenants()? != now.has_tenants()? {
             return Ok(Some("only one of them has tenants".to_owned()));
         }
         let known = before.properties()?;
@@ -163,7 +265,7 @@ impl<'a> Standby<'a> {
         Ok(new.map(|name| format!("it lacks the new vector `{name}`")))
     }
 
-    /// Forgets the versions of deleted tenants, and those of the source if they no longer show its changes.
+    /// Forgets the versions of deleted tenants.
     pub async fn tidy_record(&mut self) -> Result<()> {
         let about = &mut self.record.about;
         for tenant in &about.deleted_tenants {
@@ -178,25 +280,29 @@ impl<'a> Standby<'a> {
         if self.folder.is_none() {
             return Ok(());
         }
-        if self.has_outdated_versions()? {
-            self.record.source.clear()?;
-        }
         self.record.compact().await
     }
 
     /// True if objects of the source may differ from the standby although they have the recorded update times.
     pub fn has_outdated_versions(&self) -> Result<bool> {
         let before = &self.record.about.source_definition;
-        Ok(self.is_source_new || self.now.has_other_vectors_than(before)?)
+        Ok(self.is_source_new
+            || self.has_silent_changes
+            || self.now.has_other_vectors_than(before)?)
     }
 
-    /// From now on the record belongs to these two ends.
-    pub fn record_ends(&mut self) {
+    /// From now on the record belongs to these two ends; durable on return.
+    pub fn record_ends(&mut self) -> Result<()> {
+        if self.has_outdated_versions()? {
+            self.record.source.clear()?;
+        }
         let about = &mut self.record.about;
         about.source_address = self.source.address().to_owned();
         about.standby_address = self.target.address().to_owned();
         about.source_definition = self.now.source.clone();
         about.source_shards.clone_from(&self.shards[0]);
+        self.record.save()?;
+        self.opposite.take().map_or(Ok(()), |it| it.remove())
     }
 
     pub fn new_properties(&self) -> Result<Additions> {
@@ -276,9 +382,11 @@ impl<'a> Standby<'a> {
                 }
                 None => expected.intent == Some(Version::Uncertain) || expires,
             };
-            let is_followed =
-                self.tenants.get(&key.tenant).map(|it| it.treatment) == Some(Treatment::Follow);
-            if !is_own && is_followed && version.is_some() && expected.version.is_some() {
+            if !is_own
+                && self.follows(&key.tenant)
+                && version.is_some()
+                && expected.version.is_some()
+            {
                 rewritten.push(key.clone());
             } else if !is_own {
                 let what = match (version, expected.version) {
@@ -308,11 +416,22 @@ impl<'a> Standby<'a> {
     }
 
     fn promoted(&self, why: &str) -> Error {
-        let (name, address) = (&self.request.name, self.target.address());
-        Error::new(Kind::Mismatch, format!("`{name}` at {address} is no longer a standby, because another program has written to it: {why}"))
-            .with_kept("the sync has left that change as it is")
-            .with_hint(format!("if applications use it now, stop the syncs; {START_OVER}"))
+        promoted(&self.request.name, self.target, why)
     }
+}
+
+/// The error for a standby that another program has written to.
+pub(super) fn promoted(name: &CollectionName, client: &Client, why: &str) -> Error {
+    let address = client.address();
+    let message = format!(
+        "`{name}` at {address} is no longer a standby, because another program has written to it: {why}"
+    );
+    let hint = format!(
+        "if applications use it now, stop the syncs, and sync in the other direction with --adopt; {START_OVER}"
+    );
+    Error::new(Kind::Mismatch, message)
+        .with_kept("the sync has left that change as it is")
+        .with_hint(hint)
 }
 
 /// True if the names of shards show that a collection was re-created.
@@ -327,7 +446,41 @@ struct LiveEnd {
     tenants: BTreeMap<Tenant, TenantStatus>,
 }
 
+async fn list_tenants(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<BTreeMap<Tenant, TenantStatus>> {
+    let policy = session.context().policy;
+    let all = policy.run("list tenants", || client.tenants(name)).await?;
+    Ok(all
+        .iter()
+        .map(|it| (Tenant::named(&it.name), it.status))
+        .collect())
+}
+
 impl LiveEnd {
+    /// Completes the description of this collection as an adopted standby.
+    fn adopted(&self, request: &CopyOptions, renames: &Renames, mut about: About) -> Result<About> {
+        about.standby_shards.clone_from(&self.shards);
+        about.tenants.extend(
+            self.tenants
+                .keys()
+                .filter(|it| **it != Tenant::NONE)
+                .cloned(),
+        );
+        if request.reshape.patch.is_some() {
+            let lacking = Additions::of(&about.source_definition, &self.definition)?;
+            about
+                .removed
+                .extend(lacking.names().into_iter().map(str::to_owned));
+        } else {
+            // So every difference between the definitions is judged like a change of the source.
+            about.source_definition = with_names(&self.definition, &renames.reversed())?;
+        }
+        Ok(about)
+    }
+
     async fn look(session: &Session, client: &Client, name: &CollectionName) -> Result<Self> {
         let definition = lookup::find(session, client, name).await?.definition;
         let shards = lookup::incarnation(session, client, name, &definition)
@@ -335,12 +488,7 @@ impl LiveEnd {
             .shards;
         let mut tenants = BTreeMap::from([(Tenant::NONE, TenantStatus::Hot)]);
         if definition.has_tenants()? {
-            let policy = session.context().policy;
-            let all = policy.run("list tenants", || client.tenants(name)).await?;
-            tenants = all
-                .iter()
-                .map(|it| (Tenant::named(&it.name), it.status))
-                .collect();
+            tenants = list_tenants(session, client, name).await?;
         }
         let active = tenants
             .iter()

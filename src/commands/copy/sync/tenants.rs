@@ -16,8 +16,10 @@ pub(super) enum Treatment {
     Delete,
     /// It is inactive, and its objects stay as they are.
     Skip,
-    /// It is not selected.
+    /// It is not selected, or was created or deleted during the run.
     Ignore,
+    /// The key may not see it in the source, so it stays as it is.
+    Hidden,
 }
 
 /// A tenant that at least one end has.
@@ -31,6 +33,34 @@ pub(super) struct TenantPair {
 }
 
 impl TenantPair {
+    pub fn new(
+        request: &CopyOptions,
+        tenant: &Tenant,
+        [source, standby]: [Option<TenantStatus>; 2],
+        may_activate: bool,
+    ) -> Self {
+        let wakes = may_activate && request.inactive == Inactive::Activate;
+        let is_listable = may_activate || standby.is_none_or(|it| it == TenantStatus::Hot);
+        let treatment = match source {
+            _ if !request.selects_tenant(tenant.as_str()) => Treatment::Ignore,
+            None => Treatment::Delete,
+            Some(TenantStatus::Hot) if is_listable => Treatment::Follow,
+            Some(TenantStatus::Cold) if wakes => Treatment::Follow,
+            Some(_) => Treatment::Skip,
+        };
+        let lists_standby = match treatment {
+            Treatment::Follow | Treatment::Delete => standby.is_some() && is_listable,
+            Treatment::Skip => standby == Some(TenantStatus::Hot),
+            Treatment::Ignore | Treatment::Hidden => false,
+        };
+        TenantPair {
+            source,
+            standby,
+            treatment,
+            lists_standby,
+        }
+    }
+
     /// True if it is activated in the source to read it.
     pub fn wakes_source(self) -> bool {
         self.treatment == Treatment::Follow && self.source != Some(TenantStatus::Hot)
@@ -48,29 +78,12 @@ pub(super) fn pair(
     [source, standby]: [BTreeMap<Tenant, TenantStatus>; 2],
     may_activate: bool,
 ) -> BTreeMap<Tenant, TenantPair> {
-    let wakes = may_activate && request.inactive == Inactive::Activate;
     let pair = |tenant: &Tenant| {
-        let (source, standby) = (source.get(tenant).copied(), standby.get(tenant).copied());
-        let is_listable = may_activate || standby.is_none_or(|it| it == TenantStatus::Hot);
-        let treatment = match source {
-            _ if !request.selects_tenant(tenant.as_str()) => Treatment::Ignore,
-            None => Treatment::Delete,
-            Some(TenantStatus::Hot) if is_listable => Treatment::Follow,
-            Some(TenantStatus::Cold) if wakes => Treatment::Follow,
-            Some(_) => Treatment::Skip,
-        };
-        let lists_standby = match treatment {
-            Treatment::Follow | Treatment::Delete => standby.is_some() && is_listable,
-            Treatment::Skip => standby == Some(TenantStatus::Hot),
-            Treatment::Ignore => false,
-        };
-        let pair = TenantPair {
-            source,
-            standby,
-            treatment,
-            lists_standby,
-        };
-        (tenant.clone(), pair)
+        let states = [source.get(tenant).copied(), standby.get(tenant).copied()];
+        (
+            tenant.clone(),
+            TenantPair::new(request, tenant, states, may_activate),
+        )
     };
     source.keys().chain(standby.keys()).map(pair).collect()
 }

@@ -1,0 +1,50 @@
+//! Tells the objects that have expired in the source from those that were deleted there.
+//!
+//! The rule is that of the last sync, so a time to live that is set by mistake does not empty the standby.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::commands::copy::changes::{Comparison, SKEW};
+use crate::commands::copy::expiry::Expiry;
+use crate::commands::copy::sync::standby::Standby;
+use crate::commands::listing::versions::Version;
+use crate::error::Result;
+use crate::model::Key;
+use crate::pipe::Selection;
+
+impl Standby<'_> {
+    /// The test for what may have expired by now; `None` without a time to live.
+    pub fn expiry(&self) -> Result<Option<Expiry<'_>>> {
+        let passed = (Timestamp::now().as_second() - self.started) * 1_000;
+        Expiry::at(
+            self.source_time + passed + SKEW,
+            &self.record.about.source_definition,
+        )
+    }
+
+    /// How many of these objects, which are sorted and only in the standby, have expired in the source.
+    pub async fn count_expired(&self, comparison: &Comparison, keys: &[Key]) -> Result<u64> {
+        let Some(expiry) = self.expiry()? else {
+            return Ok(0);
+        };
+        let record = &self.record;
+        if Expiry::is_by_property(&record.about.source_definition)? {
+            let alive = Arc::new(expiry.alive(Selection::default())?);
+            let alive = alive.of(comparison.target.read(keys).await?)?;
+            return Ok(keys.len().saturating_sub(alive.keys.len()) as u64);
+        }
+        let (mut starts, mut copied) = (record.lifetimes.around(keys), record.source.around(keys));
+        let mut expired = 0;
+        for key in keys {
+            expired += u64::from(match starts.of(key)?.or(copied.of(key)?) {
+                Some(Version::Updated(start)) => start <= expiry.limit,
+                // It came and went during the first copy.
+                Some(_) => record.about.synced.is_none(),
+                None => false,
+            });
+        }
+        Ok(expired)
+    }
+}

@@ -1,0 +1,68 @@
+//! What a sync would destroy in a standby, and the limit for that.
+
+use crate::commands::copy::sync::standby::Standby;
+use crate::commands::copy::sync::tenants::Treatment;
+use crate::commands::request::MaxDeletes;
+use crate::count::{counted, grouped};
+use crate::error::{Error, Kind, Result};
+use crate::model::Key;
+
+/// Numbers of objects in the standby.
+#[derive(Clone, Default)]
+pub(super) struct Losses {
+    pub all: u64,
+    /// The source no longer has them.
+    pub deleted: u64,
+    /// Those among them whose time to live is over.
+    pub expired: u64,
+    pub in_deleted_tenants: u64,
+    /// They differ from the source, and may be the later version.
+    pub overwritten: u64,
+    /// In a collection that is adopted: the first object whose last write the source may lack.
+    pub unsynced: Option<Key>,
+}
+
+impl Standby<'_> {
+    /// Refuses more losses than `--max-deletes` allows: those of the scan, and `later` deletions.
+    pub fn check_losses(&self, losses: &Losses, later: u64) -> Result<()> {
+        let deleted = losses.deleted - losses.expired + losses.in_deleted_tenants + later;
+        let lost = deleted + losses.overwritten;
+        let limit = match self.request.sync.unwrap_or_default() {
+            MaxDeletes::Default if losses.unsynced.is_some() => MaxDeletes::Objects(0),
+            MaxDeletes::Default if self.is_source_new => MaxDeletes::TENTH,
+            limit => limit,
+        };
+        if limit.allows(lost, losses.all) {
+            return Ok(());
+        }
+        let (source, name) = (&self.request.collection, &self.request.name);
+        let tenants = self.tenants_where(|it| it.treatment == Treatment::Delete);
+        let cause = match (&losses.unsynced, tenants.len() as u64) {
+            (Some(key), _) => {
+                format!("; it may have writes that the source lacks, such as to object {key}")
+            }
+            _ if self.is_source_new => {
+                format!("; `{source}` was deleted and re-created, or all its objects were")
+            }
+            _ if losses.overwritten > 0 => format!("; `{source}` has gone back to older versions"),
+            (_, 0) => String::new(),
+            (_, count) => format!("; `{source}` has lost {}", counted(count, "tenant")),
+        };
+        let verb = if losses.overwritten == 0 {
+            "delete"
+        } else {
+            "delete or overwrite"
+        };
+        let message = format!(
+            "the sync would {verb} {} of {} in `{name}`, and --max-deletes allows {limit}{cause}",
+            grouped(lost),
+            counted(losses.all, "object")
+        );
+        let hint = format!(
+            "`col diff` lists them; if the source needs them, copy them back with `col copy --merge`; otherwise pass --max-deletes {lost}"
+        );
+        Err(Error::new(Kind::Declined, message)
+            .with_kept("the standby still has them")
+            .with_hint(hint))
+    }
+}

@@ -1,0 +1,113 @@
+//! Lists the objects of a standby, and fails if the listing shows a change that no sync has made.
+
+use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::sync::activation::{Activated, Window, windows};
+use crate::commands::copy::sync::standby::Standby;
+use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
+use crate::commands::listing::keys::Keys;
+use crate::commands::listing::versions::{Version, VersionReader};
+use crate::error::{Error, Result};
+use crate::model::{Key, Tenant};
+use crate::weaviate::CollectionSource;
+
+/// The objects of a window, with their versions in the standby.
+pub(super) struct OwnObjects<'a> {
+    standby: &'a Standby<'a>,
+    comparison: &'a Comparison,
+    /// The tenants that the comparison lists, sorted. The record stands for the others.
+    listed: &'a [Tenant],
+    /// The record and the listing.
+    keys: KeyMerge<VersionReader<'a>, Keys<'a, CollectionSource>>,
+    /// The objects on which both disagree, as they are listed. A stale replica or an interrupted sync may be the cause.
+    suspects: Vec<(Key, Version)>,
+}
+
+impl<'a> OwnObjects<'a> {
+    pub fn new(
+        standby: &'a Standby<'a>,
+        window: &Window,
+        comparison: &'a Comparison,
+        listed: &'a [Tenant],
+    ) -> Self {
+        let recorded = standby
+            .record
+            .standby
+            .between(window.after.clone(), window.until.clone());
+        let size = comparison.source.keys.keys_at_once();
+        let keys = Keys::of(&comparison.policy, &comparison.target.keys).at_once(size);
+        OwnObjects {
+            standby,
+            comparison,
+            listed,
+            keys: KeyMerge::new(recorded, keys),
+            suspects: Vec::new(),
+        }
+    }
+
+    async fn check_suspects(&mut self) -> Result<()> {
+        let (standby, suspects) = (self.standby, std::mem::take(&mut self.suspects));
+        if standby.record.is_adopted {
+            return standby.record.standby.add(suspects);
+        }
+        let keys: Vec<Key> = suspects.into_iter().map(|(key, _)| key).collect();
+        standby.read_own(self.comparison, &keys).await.map(drop)
+    }
+
+    /// True if the standby has the tenant of this object, and it is not listed.
+    fn is_unlisted(&self, key: &Key) -> bool {
+        let pair = self.standby.tenants.get(&key.tenant);
+        pair.is_some_and(|it| it.standby.is_some())
+            && self.listed.binary_search(&key.tenant).is_err()
+    }
+}
+
+impl KeyStream for OwnObjects<'_> {
+    type Value = Version;
+    type Error = Error;
+
+    async fn next(&mut self) -> Next<Version, Error> {
+        while let Some((key, pair)) = self.keys.next().await? {
+            if self.suspects.len() >= self.comparison.group() {
+                self.check_suspects().await?;
+            }
+            let version = match pair {
+                Pair::Both(version, times) if version == Version::Updated(times.updated) => version,
+                Pair::Both(_, times) | Pair::Second(times) => {
+                    let version = Version::Updated(times.updated);
+                    self.suspects.push((key.clone(), version));
+                    version
+                }
+                Pair::First(version) if self.is_unlisted(&key) => version,
+                Pair::First(_) => {
+                    let counts = self.standby.record.about.has(&key.tenant);
+                    self.suspects
+                        .extend(counts.then_some((key, Version::Deleted)));
+                    continue;
+                }
+            };
+            return Ok(Some((key, version)));
+        }
+        self.check_suspects().await.map(|()| None)
+    }
+}
+
+impl Standby<'_> {
+    /// Refuses unless these tenants still hold exactly what the syncs have left. Nothing else identifies a standby with
+    /// tenants.
+    pub async fn check_own_tenants(&self, tenants: &[Tenant]) -> Result<()> {
+        for window in windows(tenants.iter().cloned().collect(), |_| true) {
+            let inactive = self.tenants_in(&window, |_, it| it.is_inactive_in_standby());
+            let mut activated = Activated::default();
+            let outcome = async {
+                self.activate(&[], &inactive, &mut activated).await?;
+                let comparison = self.comparison(&window.tenants)?;
+                let mut own = OwnObjects::new(self, &window, &comparison, &window.tenants);
+                while own.next().await?.is_some() {}
+                Ok(())
+            };
+            let outcome = outcome.await;
+            outcome.and(self.deactivate(activated).await)?;
+        }
+        Ok(())
+    }
+}

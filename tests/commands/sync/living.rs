@@ -1,0 +1,250 @@
+//! What applications normally do fails no sync, copy or drill.
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Object, ObjectFault, Settings, sample_definition, sample_id};
+use serde_json::json;
+use support::program::{Moment, World};
+
+use crate::sync::sites::{Sites, add_property, assert_says, delete, drop_collection, update};
+
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
+const SLOWLY: &str = "--activate-tenants --batch-size 2 --workers 1";
+const TENANTS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+
+fn copy(sites: &Sites, collections: &str, flags: &str) -> String {
+    sites.words(collections, flags).replace("--sync", "")
+}
+
+#[test]
+fn tenants_come_sleep_and_go_during_a_copy_and_a_first_sync() {
+    for flags in ["--verify", "--sync --max-deletes 4"] {
+        let sites = Sites::with(32, &TENANTS);
+        let words = format!("{} {flags}", copy(&sites, "Article", SLOWLY));
+        let (running, source) = (
+            sites.standby.start_held(&words, 1, BATCH),
+            sites.source.store(),
+        );
+        source.remove_tenant("Article", "h");
+        source.set_activity("Article", "g", Activity::Cold);
+        source.add_tenant("Article", "new", Activity::Hot);
+        add_property(&sites.source, "rank");
+        sites.standby.sandbox.faults().release();
+        assert_says(&running.wait().with(0), "1 tenant created");
+        assert!(source.dump("Article") == sites.standby.store().dump("Article"));
+        assert_eq!(source.tenants("Article")["g"], Activity::Cold);
+    }
+}
+
+#[test]
+fn a_copy_that_cannot_read_a_tenant_any_more_is_no_success() {
+    let sites = Sites::with(32, &TENANTS);
+    let source = sites.source.store().clone();
+    sites.standby.at_request(1, BATCH, move || {
+        source.set_activity("Article", "h", Activity::Cold)
+    });
+    sites
+        .standby
+        .run(&copy(
+            &sites,
+            "Article",
+            "--skip-inactive --batch-size 2 --workers 1",
+        ))
+        .with(3);
+}
+
+#[test]
+fn a_sync_survives_one_deleted_tenant_after_the_other() {
+    let sites = Sites::synced(8, &TENANTS);
+    sites.source.store().fill("Article", 32, 4, 2);
+    for (number, tenant) in (1..).zip(&TENANTS[2..7]) {
+        let source = sites.source.store().clone();
+        sites.standby.at_request(4 + number, BATCH, move || {
+            source.remove_tenant("Article", tenant)
+        });
+    }
+    for _ in 0..2 {
+        sites.sync(&format!("{SLOWLY} --max-deletes 100%")).with(0);
+    }
+    sites.assert_equal("Article", "");
+}
+
+#[test]
+fn a_tenant_that_the_key_no_longer_sees_stays() {
+    let mut sites = Sites::synced(4, &["a", "b"]);
+    let settings = Settings {
+        readable_tenants: Some(&["a"]),
+        ..Settings::default()
+    };
+    sites.source = World::over(settings, sites.source.store().clone());
+    sites.sync_without_writes(
+        "--tenant * --moved --max-deletes 100%",
+        3,
+        "may not see in the source: b",
+    );
+}
+
+#[test]
+fn a_matched_collection_that_is_deleted_does_not_stop_the_others() {
+    for (is_standby, code) in [(true, 0), (false, 3)] {
+        let sites = Sites::with(4, &[]);
+        let (source, words) = (sites.source.store(), sites.words("A*", SLOWLY));
+        source.fill("Author", 4, 4, 1);
+        if is_standby {
+            sites.standby.run(&words).with(0);
+        }
+        for name in ["Article", "Author"] {
+            source.fill(name, 12, 4, 2);
+        }
+        let running = sites.standby.start_held(&words, 1, BATCH);
+        drop_collection(&sites.source, "Author");
+        sites.standby.sandbox.faults().release();
+        assert_says(
+            &running.wait().with(code),
+            "`Author`: the source was deleted",
+        );
+        sites.assert_equal("Article", "");
+        assert_eq!(sites.standby.unfinished(), None);
+    }
+}
+
+#[test]
+fn a_few_deletions_in_a_small_collection_pass_the_default_limit() {
+    let sites = Sites::synced(8, &[]);
+    let (source, objects) = (sites.source.store(), sites.source.store().dump("Article"));
+    delete(source, &objects[0]);
+    sites.sync("--max-deletes 10%").with(15);
+    sites.sync("").with(0);
+    objects[1..5].iter().for_each(|it| delete(source, it));
+    sites.sync("").with(15);
+}
+
+#[test]
+fn expired_objects_do_not_count_as_deletions() {
+    for field in ["_creationTimeUnix", "_lastUpdateTimeUnix", "seen"] {
+        let sites = Sites::empty();
+        let (source, mut definition) = (sites.source.store(), sample_definition("Article"));
+        definition["properties"]
+            .as_array_mut()
+            .unwrap()
+            .push(json!({"name": "seen", "dataType": ["date"]}));
+        definition["invertedIndexConfig"] = json!({"indexTimestamps": true});
+        definition["objectTtlConfig"] =
+            json!({"enabled": true, "deleteOn": field, "defaultTtl": 7_200});
+        source.create(&definition).unwrap();
+        source.fill("Article", 6, 4, 1);
+        let objects = source.dump("Article");
+        let seen = json!({"seen": jiff::Timestamp::now().strftime("%FT%TZ").to_string()});
+        objects.iter().for_each(|it| update(source, it, &seen, 0));
+        sites.sync("").with(0);
+        objects[..4].iter().for_each(|it| delete(source, it));
+        sites.sync_without_writes("", 15, "would delete 4 of 6");
+        source.advance_clock(Duration::from_hours(3));
+        assert_says(&sites.sync("").with(0), "6 deleted");
+    }
+}
+
+#[test]
+fn a_sample_finds_changes_without_new_times() {
+    let sites = Sites::synced(150, &[]);
+    let source = sites.source.store();
+    for object in &source.dump("Article")[..10] {
+        update(source, object, &json!({"title": "classified"}), 0);
+    }
+    assert_says(&sites.sync("").with(0), "without a new update time");
+    sites.assert_equal("Article", "");
+}
+
+#[test]
+fn an_alias_moves_between_standbys_and_is_not_taken_from_others() {
+    let sites = Sites::with(2, &[]);
+    let (source, standby, words) = (
+        sites.source.store(),
+        sites.standby.store(),
+        sites.words("A*", ""),
+    );
+    source.add_alias("Live", "Article");
+    sites.standby.run(&words).with(0);
+    source.fill("ArticleNext", 2, 4, 1);
+    source.add_alias("Live", "ArticleNext");
+    sites.standby.run(&words).with(0);
+    assert_eq!(standby.aliases()["Live"], "ArticleNext");
+    standby.fill("Other", 1, 4, 1);
+    standby.add_alias("Live", "Other");
+    sites.standby.run(&words).with(3);
+    assert_eq!(standby.aliases()["Live"], "Other");
+}
+
+#[test]
+fn a_reference_to_a_deleted_object_fails_no_sync_and_no_drill() {
+    let sites = Sites::with(3, &["a"]);
+    let (source, id) = (sites.source.store(), |at| sample_id("Article", 1, at));
+    let about = json!({"name": "about", "dataType": ["Article"]});
+    source.create(&json!({"class": "Annotation", "properties": [about], "multiTenancyConfig": {"enabled": true}})).unwrap();
+    source.add_tenant("Annotation", "a", Activity::Hot);
+    let about =
+        [0, 1].map(|at| json!({"beacon": format!("weaviate://localhost/Article/{}", id(at))}));
+    let note = json!({"class": "Annotation", "tenant": "a", "properties": {"about": about}});
+    support::post(
+        sites.source.sandbox.addr(),
+        "/v1/objects",
+        &note.to_string(),
+    );
+    let deleted = Object::clone(&source.object("Article", "a", id(0)).unwrap());
+    source.put("Article", "a", id(0), None);
+    sites.pass_time();
+
+    sites.source.run("col backup --all -o out").with(0);
+    let (sync, drill) = (
+        sites.words("A*", ""),
+        format!("backups drill --from {}", sites.source.at("out")),
+    );
+    for words in [&drill, &sync, &sync] {
+        assert_says(
+            &sites.standby.run(words).with(0),
+            "references to missing objects",
+        );
+    }
+    assert!(
+        sites.standby.store().dump("Annotation")[0]
+            .properties
+            .contains(&id(1).to_string())
+    );
+
+    // The source has it again, and the standby does not.
+    source.put("Article", "a", id(0), Some(deleted));
+    sites.standby.run(&sites.words("Annotation", "")).with(3);
+    sites.standby.run(&sync).with(0);
+    sites.assert_equal("Annotation", "");
+    sites
+        .standby
+        .sandbox
+        .faults()
+        .fail_object(id(1), ObjectFault::Says("not this one"));
+    sites.standby.run(&drill).with(13);
+}
+
+#[test]
+fn a_copy_that_has_deactivated_all_its_tenants_is_resumed() {
+    for flags in ["--resume", "--sync"] {
+        let sites = Sites::with(4, &["a", "b"]);
+        for tenant in ["a", "b"] {
+            sites
+                .source
+                .store()
+                .set_activity("Article", tenant, Activity::Cold);
+        }
+        let words = format!("{} {flags}", copy(&sites, "Article", SLOWLY));
+        // The second run is killed while it looks into the tenants.
+        for _ in 0..2 {
+            sites.standby.run_killed(
+                &words,
+                1,
+                ("PUT", "/v1/schema/Article/tenants"),
+                Moment::After,
+            );
+        }
+        sites.standby.run(&words).with(0);
+        sites.assert_equal("Article", flags);
+    }
+}
