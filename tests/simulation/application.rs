@@ -226,12 +226,13 @@ impl Application {
         }
     }
 
-    pub fn activate_a_tenant(&mut self, subject: usize) {
+    /// `is_racing` is true if the program may have looked at it already, and is just activating it.
+    pub fn activate_a_tenant(&mut self, subject: usize, is_racing: bool) {
         let Some(tenant) = self.tenant_to_change(subject, Some(Activity::Cold)) else {
             return;
         };
         let collection = &mut self.collections[subject];
-        if self.server.store().tenants(&collection.name)[&tenant] == Activity::Hot {
+        if is_racing || self.server.store().tenants(&collection.name)[&tenant] == Activity::Hot {
             collection.ledger.contested_tenants.insert(tenant.clone());
         }
         self.set_activity(subject, &tenant, Activity::Hot);

@@ -53,12 +53,14 @@ fn step(random: &mut Rng, command: Command) -> Step {
             });
         }
     }
+    // With more workers, a request does not tell whether the program is about to activate a tenant.
+    let activates = strikes.iter().any(|it| it.fault == Fault::ActivatedTenant);
     Step {
         command,
         subject: 0,
         shares: 0,
         batch_size: random.u32(3..12),
-        workers: random.u32(1..4),
+        workers: if activates { 1 } else { random.u32(2..4) },
         writes_before: 2,
         changes_a_tenant: true,
         has_writers: random.bool() && command.reads_server(),

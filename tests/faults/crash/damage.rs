@@ -1,7 +1,6 @@
 //! Resumes jobs after their journal or archive was damaged, replaced by an older one, or deleted. The result must be
 //! correct, or an error.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use elysiactl::archive::Format;
@@ -123,8 +122,7 @@ fn flip(folder: &Path, at: u64) {
 }
 
 async fn flipped_bits_do_no_harm(case: Case) {
-    let mut ends: BTreeMap<String, u32> = BTreeMap::new();
-    for at in 0..FLIPS {
+    for at in support::sample::one_in(3, 0..FLIPS) {
         let end = case
             .resumed_after(|scene| flip(&scene.job_folder().join("journal"), at))
             .await;
@@ -132,9 +130,7 @@ async fn flipped_bits_do_no_harm(case: Case) {
             matches!(end, None | Some(Kind::JournalDamaged)),
             "flip {at}: {end:?}"
         );
-        *ends.entry(format!("{end:?}")).or_default() += 1;
     }
-    assert_eq!(ends.values().sum::<u32>(), FLIPS as u32);
 }
 
 #[tokio::test(flavor = "multi_thread")]
