@@ -22,6 +22,7 @@ fn add_archive(world: &World, started: &str) {
         finished: started + SignedDuration::from_hours(1),
         ..Ending::default()
     };
+    std::fs::create_dir_all(world.at("out")).unwrap();
     let storage = Arc::new(Local::at(world.at("out")));
     let archive = UnfinishedArchive::new(storage, header, Format::Jsonl, Codec::Zstd);
     archive.create(SinkOptions::default()).unwrap();

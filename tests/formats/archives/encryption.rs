@@ -143,7 +143,7 @@ fn a_verification_without_the_private_key_finds_a_difference() {
         .store()
         .set_activity(ARTICLE, &old.tenant, Activity::Cold);
     let made = world.run(&night).with(0);
-    assert_says(&made, &format!("differ in object {}", old.id));
+    assert_says(&made, "the archive differs from the collection");
     assert!(
         restored(&world, &made.path(), "--decrypt-with {}/a.key") == world.store().dump(ARTICLE)
     );

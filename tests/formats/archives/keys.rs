@@ -2,7 +2,6 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
-use elysiactl::sandbox::Activity;
 use support::object_store::ObjectStore;
 use support::program::{Moment, start};
 
@@ -121,14 +120,20 @@ fn finished_jobs_of_a_lost_index_key_stop_no_backup_and_no_key_causes_a_warning(
 #[test]
 fn a_job_records_no_value_of_an_object_that_differs() {
     let world = secret_world(9);
-    let night = format!("{NIGHT} --verify --activate-tenants --checkpoint jobs");
-    world.run(&night).with(0);
-    let old = &world.store().dump(ARTICLE)[3];
-    rewrite(world.store(), old, "confidential", 0);
-    world
-        .store()
-        .set_activity(ARTICLE, &old.tenant, Activity::Cold);
-    assert_says(&world.run(&night), "`title`");
+    let (store, old) = (world.store().clone(), world.store().dump(ARTICLE).remove(3));
+    // It differs in every attempt.
+    world.sandbox.on_request(move |request| {
+        if request.status.is_none() {
+            rewrite(
+                &store,
+                &old,
+                &format!("confidential {}", fastrand::u64(..)),
+                0,
+            );
+        }
+    });
+    let failed = world.run("col backup Article -o b --verify --checkpoint jobs");
+    assert_says(&failed.with(13), "`title`");
     for file in files_below(&world.path().join("jobs")) {
         assert!(
             memchr::memmem::find(&std::fs::read(&file).unwrap(), b"confidential").is_none(),
