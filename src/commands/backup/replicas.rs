@@ -35,8 +35,11 @@ impl Backup<'_> {
         if !is_needed || is_blocked || !client.checks_replicas(name) {
             return Ok(());
         }
-        let active = self.seen.active().cloned().collect();
-        list_until_settled(self.session, client, name, active, &self.active_keys()).await
+        let list = || async move {
+            let active = self.seen.active().cloned().collect();
+            list_until_settled(self.session, client, name, active, &self.active_keys()).await
+        };
+        self.seen.presence.despite_changes(list).await
     }
 
     /// The ids of all objects in the active tenants, selected or not.

@@ -26,13 +26,16 @@ impl Backup<'_> {
             _ if self.request.schema_only => vec![Bounds::ALL_KEYS],
             Some(wanted) => self.ranges_of_list(wanted, numbers.0)?,
             None => {
-                let source = self
-                    .seen
-                    .live
-                    .source(Fields::Keys, self.seen.chosen.clone());
-                let source = source.counted(self.seen.counts.iter().cloned());
-                let policy = self.session.context().policy;
-                let ranges = source.even_ranges(&policy, numbers);
+                let seen = &self.seen;
+                let ranges = seen.presence.despite_changes(|| async move {
+                    let mut counts = seen.counts.clone();
+                    counts.retain(|it| seen.presence.is_active(&it.0));
+                    let source = seen
+                        .live
+                        .source(Fields::Keys, seen.chosen.clone())
+                        .counted(counts);
+                    source.even_ranges(&seen.live.policy, numbers).await
+                });
                 self.session.stop.cuts_short(ranges).await?
             }
         };

@@ -62,7 +62,7 @@ impl Client {
     }
 
     /// Requests each tenant separately. If the server does not support that (up to 1.27), lists all tenants.
-    async fn asked_states(
+    pub(crate) async fn asked_states(
         &self,
         name: &CollectionName,
         tenants: &[&String],

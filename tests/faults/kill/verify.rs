@@ -305,8 +305,8 @@ fn tenants_activated_for_a_comparison_are_always_deactivated_again() {
     for cut in CUTS {
         let world = world_of_sleepers();
         let before = world.store().tenants("Article");
-        // The first pages identify the collection.
-        cut_short_at(&world, cut, &words, COMPARED, 4);
+        // The first page has the active tenants.
+        cut_short(&world, cut, &words, COMPARED);
         let is_put_back = world.store().tenants("Article") == before;
         // A killed run cannot deactivate the tenants, so the next run does it first.
         assert_eq!(is_put_back, !matches!(cut, Cut::Killed(_)), "{cut:?}");

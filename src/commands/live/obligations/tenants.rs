@@ -23,7 +23,17 @@ pub(crate) async fn activate(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    let inactive = with_status(client, name, tenants, TenantStatus::Cold).await?;
+    let mut inactive = with_status(client, name, tenants, TenantStatus::Cold).await?;
+    if client.has_grpc() {
+        // gRPC may lead to a copy of the server, so REST must confirm that the others need nothing.
+        let others = Vec::from_iter(tenants.iter().filter(|it| !inactive.contains(it)));
+        let states = client.asked_states(name, &others).await?.into_iter();
+        inactive.extend(
+            states
+                .filter(|it| it.status == TenantStatus::Cold)
+                .map(|it| it.name),
+        );
+    }
     if !inactive.is_empty() && !has_own_record(folder, client, name)? {
         let is_activation = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
         if only_reads(folder, client)? && !folder.obligations()?.iter().any(is_activation) {
