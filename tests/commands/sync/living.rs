@@ -122,7 +122,13 @@ fn a_few_deletions_in_a_small_collection_pass_the_default_limit() {
 #[test]
 fn expired_objects_do_not_count_as_deletions() {
     for field in ["_creationTimeUnix", "_lastUpdateTimeUnix", "seen"] {
-        let sites = Sites::empty();
+        let [source, standby] = [(); 2].map(|()| {
+            World::new(Settings {
+                ttl_schedule: true,
+                ..Settings::default()
+            })
+        });
+        let sites = Sites { source, standby };
         let (source, mut definition) = (sites.source.store(), sample_definition("Article"));
         definition["properties"]
             .as_array_mut()
@@ -131,7 +137,12 @@ fn expired_objects_do_not_count_as_deletions() {
         definition["invertedIndexConfig"] = json!({"indexTimestamps": true});
         definition["objectTtlConfig"] =
             json!({"enabled": true, "deleteOn": field, "defaultTtl": 7_200});
-        source.create(&definition).unwrap();
+        let reply = support::post(
+            sites.source.sandbox.addr(),
+            "/v1/schema",
+            &definition.to_string(),
+        );
+        assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
         source.fill("Article", 6, 4, 1);
         let objects = source.dump("Article");
         let seen = json!({"seen": jiff::Timestamp::now().strftime("%FT%TZ").to_string()});
