@@ -40,15 +40,10 @@ fn the_command_runs_again_once_for_all_collections() {
 fn a_key_that_has_worked_gets_time_to_be_renewed() {
     let world = world();
     refuse_from_the_first_page_on(&world);
-    // The server accepts the key again just before the third attempt for the page.
-    let faults = world.sandbox.faults().clone();
-    world.at_request(4, ("GET", "/v1/objects?class=Article&limit=7"), move || {
-        faults.clear()
-    });
-    let ended = world
-        .run("col backup Article --batch-size 7 --profile own")
-        .with(0);
-    assert!(ended.stderr.contains("waiting for a new key"), "{ended:#?}");
+    let running = world.start("col backup Article --batch-size 7 --profile own");
+    running.says("waiting for a new key");
+    world.sandbox.faults().clear();
+    let ended = running.wait().with(0);
     assert!(!ended.stderr.contains("s3cret"), "{ended:#?}");
 }
 
