@@ -77,8 +77,9 @@ class Application:
         self.port, self.random, self.ledger = port, random.Random(seed), Ledger()
         self.numbers = iter(range(1, 1 << 24))
         self.tenants, self.ids, self.counts = {}, collections.defaultdict(set), collections.Counter()
-        # The tenants that were changed tonight, and those among them that were woken.
-        self.changed, self.woken = set(), set()
+        # The tenants that were changed tonight, and those among them that were woken while the backup had them active.
+        self.changed, self.contested = set(), set()
+        self.refusals = []
         definition = {
             "class": "Shop",
             "vectorizer": "text2vec-ollama",
@@ -103,8 +104,8 @@ class Application:
         ]
         status, reply = call(self.port, "POST", "batch/objects?consistency_level=ALL", {"objects": objects})
         is_acknowledged = status == 200 and not any(it["result"].get("errors") for it in reply)
-        if not is_acknowledged and tenant not in self.woken:
-            raise RuntimeError(f"a write to {tenant} is refused: {reply}")
+        if not is_acknowledged and tenant not in self.contested:
+            self.refusals.append(f"a write to {tenant} is refused: {reply}")
         for it, version in versions.items():
             self.ledger.record((tenant, it), version, sent, is_acknowledged)
         self.ids[tenant].update(ids)
@@ -138,8 +139,10 @@ class Application:
 
     def wake(self):
         if tenant := self.some_tenant("COLD"):
+            if must(self.port, "GET", f"schema/Shop/tenants/{tenant}")["activityStatus"] == "HOT":
+                self.contested.add(tenant)
+                self.counts["contested"] += 1
             self.set_state(tenant, "HOT")
-            self.woken.add(tenant)
             self.put(tenant, [self.new_id()])
 
     def write(self):
@@ -172,7 +175,11 @@ class Application:
             name, state = tenant["name"], tenant["activityStatus"]
             if state != self.tenants[name]:
                 self.set_state(name, self.tenants[name])
-                yield f"tenant {name} is left {state}" + (", although it was woken" if name in self.woken else "")
+                if name in self.contested:
+                    # No program can see a write that comes after its last look.
+                    self.counts["contested and deactivated"] += 1
+                else:
+                    yield f"tenant {name} is left {state}"
 
 
 class Nights:
@@ -196,7 +203,7 @@ class Nights:
     def night(self, number):
         """Yields the findings."""
         application = self.application
-        for it in (application.changed, application.woken, Vectorizer.has_request, Vectorizer.may_answer):
+        for it in (application.changed, application.contested, Vectorizer.has_request, Vectorizer.may_answer):
             it.clear()
         with ThreadPoolExecutor() as pool:
             slow = pool.submit(application.put, SLOW, [min(application.ids[SLOW]), application.new_id()])
@@ -213,6 +220,8 @@ class Nights:
         print(f"night {number}: exit code {ended.returncode} after {end - start:.1f} s", flush=True)
         if ended.returncode:
             yield ended.stderr
+        while application.refusals:
+            yield application.refusals.pop()
         yield from application.wrong_states()
         lines = map(json.loads, self.run("backups ls --from backups --json").stdout.splitlines())
         listed = {it["file"]: it["status"] for it in lines if it["type"] == "backup"}

@@ -111,12 +111,30 @@ pub fn held(store: &Store, name: &str) -> Verdict<Contents> {
 }
 
 /// Without a fault, the commands that run unattended exit with 0, whatever the applications do.
-pub fn no_false_alarm(task: &Task<'_>, outcome: &Outcome, code: Option<i32>) -> Verdict {
+pub fn no_false_alarm(
+    sites: &Sites,
+    task: &Task<'_>,
+    outcome: &Outcome,
+    code: Option<i32>,
+) -> Verdict {
     let is_excused = match (code, task.step.command) {
         (Some(0), _) => true,
         _ if !outcome.struck.iter().all(|it| it.is_ordinary()) => true,
         // A step with planned faults has a `--retry-for` that a busy machine can use up.
         (Some(5), _) => !task.step.faults().all(Fault::is_ordinary),
+        // Only old objects tell a collection with tenants from a re-created one. One quiet tenant must be enough.
+        (Some(8), _)
+            if outcome
+                .printed
+                .contains("every object that the job remembers") =>
+        {
+            let ledger = sites.application().collections[task.step.subject]
+                .ledger
+                .clone();
+            let mut tenants = task.source.tenants.iter();
+            sites.setup.has_tenants
+                && tenants.all(|(name, it)| *it != Activity::Hot || !ledger.is_quiet(name))
+        }
         // `exit_code` judges what a copy says about writes to its source.
         (Some(3 | 13), Command::Copy { .. }) => true,
         (_, Command::Backup(_) | Command::Copy { .. } | Command::Sync | Command::Drill) => {

@@ -112,6 +112,13 @@ impl Ledger {
         self.entries.push(entry);
     }
 
+    /// True if this tenant still has all its objects of the start, and its state.
+    pub fn is_quiet(&self, tenant: &str) -> bool {
+        let mut old = self.start.iter().filter(|(key, _)| key.0 == tenant);
+        !self.changed_tenants.contains(tenant)
+            && old.all(|(key, version)| self.now.get(key) == Some(version))
+    }
+
     /// The ledger without its first entries.
     pub fn after(&self, entries: usize) -> Ledger {
         let mut later = self.clone();

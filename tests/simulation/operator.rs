@@ -79,7 +79,7 @@ impl Operator<'_> {
                 last = None;
                 continue;
             }
-            judge::no_false_alarm(self.task, &self.outcome, ended.code)?;
+            judge::no_false_alarm(self.sites, self.task, &self.outcome, ended.code)?;
             match ended.code {
                 Some(0) if line.starts_with("jobs cancel") => return Ok(true),
                 Some(0) => {
@@ -316,13 +316,19 @@ impl Operator<'_> {
         writeln!(self.trace, "$ elysiactl {line}").unwrap();
         let is_replaced = self.outcome.foreign.is_some() || self.outcome.has(Fault::Recreation);
         let second_line = self.resume_line();
+        // A run that no fault ends is long, and some objects should outlast it.
+        let every = if step.faults().all(Fault::is_ordinary) {
+            25
+        } else {
+            5
+        };
         let run = Run {
             site: step.command.site(),
             line,
             second_line: if is_replaced { line } else { &second_line },
             subject: step.subject,
             strikes,
-            has_writers: step.has_writers && !is_calm,
+            writes_every: (step.has_writers && !is_calm).then_some(every),
             repairs,
             seed: self.random.u64(..),
         };

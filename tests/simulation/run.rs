@@ -33,7 +33,8 @@ pub struct Run<'a> {
     pub second_line: &'a str,
     pub subject: usize,
     pub strikes: &'a [Strike],
-    pub has_writers: bool,
+    /// Applications write at about one in this number of requests.
+    pub writes_every: Option<u8>,
     /// True if the cluster repairs its replicas in the background.
     pub repairs: bool,
     pub seed: u64,
@@ -65,7 +66,7 @@ impl Run<'_> {
                 sites: sites.clone(),
                 pid: None,
                 subject: self.subject,
-                has_writers: self.has_writers,
+                writes_every: self.writes_every,
                 repairs: self.repairs,
                 random: Rng::with_seed(self.seed),
                 strikes,
@@ -140,7 +141,7 @@ struct Disturber {
     /// `None` once the process has ended.
     pid: Option<Pid>,
     subject: usize,
-    has_writers: bool,
+    writes_every: Option<u8>,
     repairs: bool,
     random: Rng,
     /// Those that have not struck; their numbers count down.
@@ -174,7 +175,10 @@ impl Disturber {
         if self.repairs && self.requests.is_multiple_of(8) {
             store.repair_replicas();
         }
-        if self.has_writers && self.random.u8(..5) == 0 {
+        if self
+            .writes_every
+            .is_some_and(|it| self.random.u8(..it) == 0)
+        {
             self.sites.application().write(self.subject);
         }
         let is_due = |strike: &mut Strike| {
