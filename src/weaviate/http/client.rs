@@ -497,13 +497,16 @@ impl Client {
         if !self.key.may_be_renewed() {
             return refusal;
         }
-        match self
+        let meta = self
             .exchange(&Method::GET, "meta", None, Patience::Read)
-            .await
-        {
-            Ok(reply) if reply.status.is_success() => refusal,
-            _ => Error::transient(format!("{refusal}; waiting for a new key")).with_cause(refusal),
+            .await;
+        if !meta.is_ok_and(|reply| reply.status.is_success()) {
+            self.key.note_expired();
         }
+        if !self.key.has_just_expired() {
+            return refusal;
+        }
+        Error::transient(format!("{refusal}; waiting for a new key")).with_cause(refusal)
     }
 }
 

@@ -46,6 +46,8 @@ pub(in crate::weaviate) struct RenewableKey {
     /// Held during a renewal, so that calls that are refused together cause only one.
     renewal: tokio::sync::Mutex<()>,
     standing: Mutex<Standing>,
+    /// When the server last refused the key for a request that needs no permission.
+    expired: Mutex<Option<Instant>>,
 }
 
 #[derive(Clone, Copy)]
@@ -72,6 +74,7 @@ impl RenewableKey {
             source,
             renewal: tokio::sync::Mutex::default(),
             standing: Mutex::new(Standing::NeverAccepted),
+            expired: Mutex::new(None),
         })
     }
 
@@ -102,6 +105,17 @@ impl RenewableKey {
 
     pub fn note_accepted(&self) {
         *self.standing.lock() = Standing::Accepted;
+    }
+
+    pub fn note_expired(&self) {
+        *self.expired.lock() = Some(Instant::now());
+    }
+
+    /// True shortly after [`RenewableKey::note_expired`]. A refusal may then be older than the key's recovery.
+    pub fn has_just_expired(&self) -> bool {
+        self.expired
+            .lock()
+            .is_some_and(|time| time.elapsed() < GRACE)
     }
 
     /// Records a refusal. True if a new key is worth waiting for.
