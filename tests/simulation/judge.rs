@@ -123,7 +123,7 @@ pub fn no_false_alarm(
         // A step with planned faults has a `--retry-for` that a busy machine can use up.
         (Some(5), _) => !task.step.faults().all(Fault::is_ordinary),
         // Only old objects tell a collection with tenants from a re-created one. One quiet tenant must be enough.
-        (Some(8), _)
+        (Some(3 | 8), _)
             if outcome
                 .printed
                 .contains("every object that the job remembers") =>
@@ -229,7 +229,7 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         // A copy says that its source has changed, and a clear that it has kept newer objects.
         (3 | 13, _) => has_writes && matches!(command, Command::Copy { .. } | Command::Clear(_)),
         // Only objects identify a collection with tenants, and applications may have rewritten all that the job remembers.
-        (8, _)
+        (3 | 8, _)
             if has_writes
                 && sites.setup.has_tenants
                 && outcome

@@ -110,8 +110,8 @@ fn a_deletion_and_an_insertion_during_the_comparison_of_ids_are_no_unlisted_obje
     assert_eq!(world.store().count(NAME), 9);
 }
 
-#[test]
-fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
+/// A backup has failed while tenant `b` was active for it, and the collection was then created again.
+fn replaced_during_verification() -> World {
     let world = World::new(Settings::default());
     create_with_tenants(world.store(), 20, 1);
     fail_once_published(&world, "b");
@@ -121,7 +121,21 @@ fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
     world.sandbox.faults().clear();
     support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
     create_with_tenants(world.store(), 20, 2);
+    world
+}
 
+#[test]
+fn a_look_at_another_collection_leaves_its_tenant_inactive() {
+    let world = replaced_during_verification();
+    let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
+    assert!(ended.with(3).stderr.contains("cannot be identified"));
+    assert_eq!(world.store().tenants(NAME)["b"], Activity::Cold);
+}
+
+#[test]
+fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
+    let world = replaced_during_verification();
+    world.store().set_activity(NAME, "b", Activity::Hot);
     let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
     assert!(ended.with(8).stderr.contains("cannot undo"));
     assert_eq!(world.hidden("b"), [""; 0]);
