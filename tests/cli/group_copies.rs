@@ -191,14 +191,17 @@ fn new_objects_that_refer_to_each_other_are_followed() {
 
 #[test]
 fn a_new_property_is_followed_or_reported() {
-    for (flags, used, code) in [("--catch-up", 8, 0), (MOVE, 8, 0), ("", 0, 3)] {
+    for (flags, used, code) in [("--catch-up", 8, 0), (MOVE, 8, 0), ("", 0, 0), ("", 8, 3)] {
         let world = library();
         let running = world.start_held(&format!("{COPY} {flags} --verify"), 1, BATCH);
         add_property(&world, "Book", "pages", "int");
         (0..used).for_each(|at| write(&world, "Book", at, json!({"pages": at}), Some("Author")));
         world.sandbox.faults().clear();
-        running.wait().with(code);
-        if code == 0 {
+        let ended = running.wait().with(code);
+        if flags.is_empty() {
+            let words = "missing in the target: 1 property definition";
+            assert!(ended.stderr.contains(words), "{ended:#?}");
+        } else {
             assert_all_copied(&world);
         }
     }

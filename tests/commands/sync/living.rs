@@ -54,14 +54,18 @@ fn a_copy_that_cannot_read_a_tenant_any_more_is_no_success() {
 }
 
 #[test]
-fn a_sync_survives_one_deleted_tenant_after_the_other() {
+fn a_sync_survives_the_loss_of_one_tenant_after_the_other() {
     let sites = Sites::synced(8, &TENANTS);
     sites.source.store().fill("Article", 32, 4, 2);
-    for (number, tenant) in (1..).zip(&TENANTS[2..7]) {
+    // Each is lost between its two batches.
+    for (number, tenant) in (1..).step_by(2).zip(&TENANTS[..6]) {
         let source = sites.source.store().clone();
-        sites.standby.at_request(4 + number, BATCH, move || {
-            source.remove_tenant("Article", tenant)
-        });
+        sites
+            .standby
+            .at_request(number, BATCH, move || match *tenant {
+                "f" => source.remove_tenant("Article", tenant),
+                _ => source.set_activity("Article", tenant, Activity::Cold),
+            });
     }
     for _ in 0..2 {
         sites.sync(&format!("{SLOWLY} --max-deletes 100%")).with(0);
