@@ -79,8 +79,10 @@ impl Backup<'_> {
         );
         obligations::activate(&self.folder, &self.client, name, &names).await?;
         let witnesses = spread_witnesses(&self.seen.live, &some).await?;
-        self.guard.change(|marks| marks.add(witnesses))?;
-        obligations::deactivate_own(&self.folder, &self.client, name, &names).await
+        obligations::deactivate_own(&self.folder, &self.client, name, &names).await?;
+        // The witnesses may be from a collection that has just replaced this one.
+        self.guard.check().await?;
+        self.guard.change(|marks| marks.add(witnesses))
     }
 
     /// Learns the states of the tenants. Call it between two passes over them.

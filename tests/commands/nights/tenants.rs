@@ -157,6 +157,25 @@ fn an_activated_tenant_that_is_written_to_stays_active() {
 }
 
 #[test]
+fn an_insertion_behind_the_last_listing_keeps_a_tenant_active() {
+    let world = world_with(&["e"], false);
+    at(
+        &world,
+        2,
+        ("GET", "/v1/objects?class=Article&limit=960&"),
+        |store| {
+            let old = store.dump(NAME).pop().unwrap();
+            let object = (*store.object(NAME, "e", old.id).unwrap()).clone();
+            store.put(NAME, "e", uuid::Uuid::from_u128(1), Some(object));
+        },
+    );
+    world
+        .run(&NIGHT.replace("--verify --keep-last 1", ""))
+        .with(0);
+    assert_eq!(world.store().tenants(NAME)["e"], Activity::Hot);
+}
+
+#[test]
 fn an_import_into_one_tenant_leaves_the_collection_identifiable() {
     for inactive in [&[][..], &["b", "c", "d", "e"]] {
         let world = world_with(inactive, false);

@@ -1,6 +1,8 @@
 //! Activates inactive tenants for a while, and undoes only that: a tenant that an application has activated before, or
 //! has written to since, stays active. No call retries, and each may be repeated.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 use crate::commands::live::tenants::presence::with_status;
@@ -11,9 +13,11 @@ use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Role, TenantState, TenantStatus};
 
-/// In the state of a job that only reads: when it has activated the first of the tenants that it must still deactivate,
-/// in Unix milliseconds.
-const ACTIVATED_AT: Note<i64> = Note::named("tenants activated at");
+/// In the state of a job that only reads: its [`ActivationTimes`], as JSON.
+const ACTIVATED_AT: Note<String> = Note::named("tenants activated at");
+
+/// When the job has activated each tenant that it must still deactivate, in Unix milliseconds, by [`key`].
+type ActivationTimes = BTreeMap<String, i64>;
 
 /// Activates those of these tenants that are inactive now. The job records them first, so that the next run or
 /// `jobs cancel` deactivates them after a crash.
@@ -35,10 +39,8 @@ pub(crate) async fn activate(
         );
     }
     if !inactive.is_empty() && !has_own_record(folder, client, name)? {
-        let is_activation = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
-        if only_reads(folder, client)? && !folder.obligations()?.iter().any(is_activation) {
-            folder
-                .note_state(|state| ACTIVATED_AT.set(state, &Timestamp::now().as_millisecond()))?;
+        if only_reads(folder, client)? {
+            note_times(folder, name, &inactive)?;
         }
         folder.save_obligation(&obligation(client, name, inactive.clone()))?;
     }
@@ -93,25 +95,44 @@ pub(super) async fn deactivate_unused(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<usize> {
-    let since = if only_reads(folder, client)? {
-        ACTIVATED_AT.of(&folder.state()?)?
-    } else {
-        None
-    };
-    let mut unused = Vec::new();
-    for tenant in with_status(client, name, tenants, TenantStatus::Hot).await? {
-        // The job may be ending because objects cannot be read. That must not leave its tenants active.
-        let is_written = match since {
-            Some(since) => Box::pin(client.is_written_since(name, &Tenant::named(&tenant), since))
-                .await
-                .is_ok_and(|it| it),
-            None => false,
-        };
-        unused.extend((!is_written).then_some(tenant));
+    let mut unused = with_status(client, name, tenants, TenantStatus::Hot).await?;
+    if only_reads(folder, client)? {
+        let times = activation_times(folder)?;
+        let written = Box::pin(written_since(client, name, &unused, &times)).await;
+        unused.retain(|it| !written.contains(&Tenant::named(it)));
     }
     let count = unused.len();
     change(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
     Ok(count)
+}
+
+/// Those of these active tenants in which an object was stored since their activation. A request that fails shows none:
+/// the job may be ending because objects cannot be read, and that must not leave its tenants active.
+async fn written_since(
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+    times: &ActivationTimes,
+) -> Vec<Tenant> {
+    let tenants: Vec<Tenant> = tenants.iter().map(|it| Tenant::named(it)).collect();
+    let before = client.counts_of(name, &tenants).await;
+    let mut written = Vec::new();
+    for tenant in &tenants {
+        let since = times.get(&key(name.as_str(), tenant.as_str())).copied();
+        if let Some(since) = since
+            && matches!(client.is_written_since(name, tenant, since).await, Ok(true))
+        {
+            written.push(tenant.clone());
+        }
+    }
+    // The listings take a while. One last request finds what was inserted meanwhile.
+    let after = client.counts_of(name, &tenants).await;
+    if let (Ok(before), Ok(after)) = (before, after) {
+        for (tenant, (before, after)) in tenants.into_iter().zip(before.into_iter().zip(after)) {
+            written.extend((after > before).then_some(tenant));
+        }
+    }
+    written
 }
 
 /// Deactivates those of these tenants that are active, whoever has activated them.
@@ -178,4 +199,42 @@ fn recorded(
         _ => None,
     });
     Ok(tenants.collect())
+}
+
+/// Records that these tenants are activated now.
+fn note_times(folder: &JobFolder, name: &CollectionName, activated: &[String]) -> Result<()> {
+    let (mut earlier, mut times) = (activation_times(folder)?, ActivationTimes::new());
+    for owed in folder.obligations()? {
+        if let Obligation::WokenTenants {
+            collection,
+            tenants,
+            ..
+        } = owed
+        {
+            times.extend(
+                tenants
+                    .iter()
+                    .filter_map(|it| earlier.remove_entry(&key(&collection, it))),
+            );
+        }
+    }
+    let now = Timestamp::now().as_millisecond();
+    times.extend(activated.iter().map(|it| (key(name.as_str(), it), now)));
+    let text = serde_json::json!(times).to_string();
+    folder
+        .note_state(|state| ACTIVATED_AT.set(state, &text))
+        .map(drop)
+}
+
+/// Empty for a job of an earlier release.
+fn activation_times(folder: &JobFolder) -> Result<ActivationTimes> {
+    let text = ACTIVATED_AT.of(&folder.state()?)?;
+    Ok(text
+        .and_then(|text| serde_json::from_str(&text).ok())
+        .unwrap_or_default())
+}
+
+/// A hash, because the state of an encrypted backup must name no tenant.
+fn key(collection: &str, tenant: &str) -> String {
+    blake3::hash(format!("{collection}/{tenant}").as_bytes()).to_hex()[..16].to_owned()
 }
