@@ -162,13 +162,14 @@ fn a_difference_found_by_the_next_run_ends_the_job_with_exit_code_13() {
     bytes[middle] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
     let ended = world.run(&format!("{BACKUP} --resume")).with(13);
-    // Correct checksums do not replace the comparison that has failed.
+    world.run("backups check --from out --max-age 1h").with(13);
+    // A good verification removes the mark of damage.
     bytes[middle] ^= 1;
     std::fs::write(&path, bytes).unwrap();
     world
         .run(&format!("col verify out/{}", world.archives("out")[0]))
         .with(0);
-    world.run("backups check --from out --max-age 1h").with(13);
+    world.run("backups check --from out --max-age 1h").with(0);
     assert!(ended.stderr.contains(" is damaged: "), "{ended:#?}");
     assert_eq!(report(&world, "backup")["exit_code"], 13);
     assert_eq!((world.unfinished(), world.hidden("out")), (None, vec![]));
