@@ -6,15 +6,15 @@ use support::program::World;
 fn the_demonstration_kills_a_backup_resumes_it_and_compares_the_result() {
     let world = World::with(0);
     let ended = world
-        .run("demo --objects 4000 --keep kept --color never")
+        .run("demo --objects 10000 --keep kept --color never")
         .with(0);
     let said = |words: &str| ended.stdout.matches(words).count();
     assert_eq!(said("killed (SIGKILL)"), 2, "{}", ended.stdout);
     assert_eq!(said("resumed and complete"), 2, "{}", ended.stdout);
-    let compared = "compared 4,000 objects of `Article` and `ArticleRestored`";
+    let compared = "compared 10,000 objects of `Article` and `ArticleRestored`";
     assert_eq!(said(compared), 2, "{}", ended.stdout);
     assert_eq!(said("stored and not indexed"), 1, "{}", ended.stdout);
-    assert_eq!(said("find 4,000 of 4,000"), 1, "{}", ended.stdout);
+    assert_eq!(said("find 10,000 of 10,000"), 1, "{}", ended.stdout);
     assert!(ended.stdout.contains("nothing is missing"));
     // The demonstration starts its own server, and keeps the backups that it was asked to keep.
     assert_eq!(world.writes(), Vec::<String>::new());

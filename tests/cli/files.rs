@@ -233,7 +233,7 @@ fn prune_lists_the_jobs_that_it_cannot_read_and_removes_the_others() {
 #[test]
 fn the_demo_works_in_a_private_folder_with_a_random_name() {
     let world = World::with(0);
-    let running = world.start("demo --objects 4000 --color never");
+    let running = world.start("demo --objects 10000 --color never");
     running.prints();
     let pid = running.pid().to_string();
     let entries = std::fs::read_dir(world.path()).unwrap();
