@@ -288,6 +288,8 @@ def findings(args, folder):
         for _ in range(args.inactive):
             application.sleep()
         nights = Nights(args.program.resolve(), cluster, application)
+        if args.node_urls:
+            nights.line += "".join(f" --node-url {cluster.url(node)}" for node in cluster.nodes)
         for number in range(1, args.nights + 1):
             yield from (f"night {number}: {it}" for it in nights.night(number))
         for file in nights.archives:
@@ -303,6 +305,7 @@ def main():
     parser.add_argument("--nights", type=int, default=100)
     parser.add_argument("--tenants", type=int, default=200)
     parser.add_argument("--inactive", type=int, default=10, help="how many of the tenants sleep at a time")
+    parser.add_argument("--node-urls", action="store_true", help="name each node, so that no night waits for a repair")
     parser.add_argument("--seed", type=int, default=1)
     args, count = parser.parse_args(), 0
     folder = Path(tempfile.mkdtemp(prefix="elysiactl-nights-"))
