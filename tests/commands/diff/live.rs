@@ -159,7 +159,7 @@ async fn writes_during_a_backup_are_reported_and_do_not_count_as_losses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_setting_that_changed_since_the_backup_is_reported_with_exit_code_3() {
+async fn a_tenant_that_is_created_during_the_backup_is_a_note() {
     let fixture = DiffFixture::with_tenants().await;
     let store = fixture.store().clone();
     let more = move || store.add_tenant("One", "more", Activity::Hot);
@@ -168,7 +168,9 @@ async fn a_setting_that_changed_since_the_backup_is_reported_with_exit_code_3() 
         |request| request.path.starts_with("/v1/aliases"),
         more,
     );
-    assert_eq!(verified_backup(&fixture).await.exit_code, 3);
+    let saved = verified_backup(&fixture).await;
+    assert_eq!(saved.exit_code, 0);
+    assert!(saved.notes[0].starts_with("1 tenant created"), "{saved:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

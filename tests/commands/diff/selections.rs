@@ -347,7 +347,7 @@ async fn two_archives_without_vectors_are_identical() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unfinished_backup_is_not_resumed_if_its_pattern_now_selects_other_tenants() {
+async fn a_resumed_backup_reads_the_tenants_that_its_pattern_selected_at_the_start() {
     let fixture = DiffFixture::with_tenants().await;
     let later = When::Nth(3..=u64::MAX);
     let lost = Rule::new("GET", "/v1/objects?", later, unavailable());
@@ -365,19 +365,14 @@ async fn an_unfinished_backup_is_not_resumed_if_its_pattern_now_selects_other_te
     assert_eq!(session.state.jobs().unwrap().len(), 1);
     fixture.sandbox.faults().clear();
     fixture.store().add_tenant("One", "also", Activity::Hot);
-    let error = backup(&fixture.session(), &request).await.unwrap_err();
-    assert_eq!(error.kind(), Kind::Mismatch, "{error}");
-    let body = json!(["also"]).to_string();
-    fixture
-        .call("DELETE", "/v1/schema/One/tenants", &body)
-        .await;
-    assert_eq!(
-        backup(&fixture.session(), &request)
-            .await
-            .unwrap()
-            .exit_code,
-        0
+    let saved = backup(&fixture.session(), &request).await.unwrap();
+    assert_eq!(saved.exit_code, 0);
+    assert!(
+        saved.notes[0].ends_with("not in the archive: also"),
+        "{saved:?}"
     );
+    let found = against(&fixture, &saved.archive.unwrap(), false).await;
+    assert_eq!(found.unwrap().exit_code(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
