@@ -40,6 +40,8 @@ pub use batch::Batch;
 
 /// An object is rejected after it has failed this many times while the server accepted another one.
 const TRIALS: u32 = 6;
+/// No proxy limits requests to fewer bytes, so the refusal of a smaller one has another cause.
+const LOWEST_SIZE_LIMIT: usize = 4 << 10;
 
 /// Writes the objects of one collection.
 pub struct CollectionSink {
@@ -159,7 +161,7 @@ impl CollectionSink {
             }
             if error.reaction() == Reaction::TooLarge {
                 // With a margin, because the next batch has nearly the same size.
-                limit.fetch_min(bytes / 4 * 3, Ordering::Relaxed);
+                limit.fetch_min((bytes / 4 * 3).max(LOWEST_SIZE_LIMIT), Ordering::Relaxed);
             }
             let is_suspicious = batch.suspicion.grows_certain(&error);
             match error.reaction() {
