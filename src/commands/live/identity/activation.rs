@@ -3,7 +3,7 @@
 //! Only for a job that may activate tenants anyway. The tenants are recorded before they are activated.
 
 use super::{Doubt, Marks, Same, look};
-use crate::commands::live::obligations;
+use crate::commands::live::obligations::{activate, deactivate_own};
 use crate::commands::live::tenants::presence::with_status;
 use crate::error::Result;
 use crate::journal::JobFolder;
@@ -41,10 +41,10 @@ pub(crate) async fn ask_activating(
     if inactive.is_empty() {
         return Ok(same);
     }
-    let activate = || obligations::activate(folder, client, name, &inactive);
-    policy.run("activate tenants", activate).await?;
+    let wake = || activate(folder, client, name, &inactive);
+    policy.run("activate tenants", wake).await?;
     let same = policy.run("check the collection", ask).await;
-    let put_back = || obligations::deactivate_own(folder, client, name, &inactive);
+    let put_back = || deactivate_own(folder, client, name, &inactive);
     policy.run("deactivate tenants", put_back).await?;
     same
 }
