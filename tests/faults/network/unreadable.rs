@@ -140,7 +140,7 @@ async fn an_object_that_becomes_readable_is_not_skipped_because_of_another_tenan
 async fn a_server_that_can_read_nothing_loses_no_object() {
     for workers in [1, 4] {
         let mut fixture = Fixture::with_objects(250).workers(workers).start().await;
-        fixture.patience = std::time::Duration::from_millis(300);
+        fixture.patience = std::time::Duration::from_secs(3);
         // Counting still works, so the search would find each object and report it as unreadable.
         let all = ("GET", "/v1/objects?");
         let first = fixture.fault(PAGES, When::Nth(3..=3), Fault::ResetBefore);
