@@ -44,7 +44,7 @@ pub(super) enum Verdict {
 /// What happened to a watched lease.
 enum Watched {
     Gone,
-    Changed(Note),
+    Changed(Box<Note>),
     Silent,
 }
 
@@ -88,7 +88,7 @@ impl LeaseRequest<'_> {
                 Watched::Changed(next) if own.is_none() && next.is_at_work => {
                     return Err(self.held(&next));
                 }
-                Watched::Changed(next) => note = next,
+                Watched::Changed(next) => note = *next,
             }
         }
     }
@@ -142,7 +142,7 @@ impl LeaseRequest<'_> {
                 None => return Ok(Watched::Gone),
                 Some(text) => match Note::parse(&text) {
                     Some(next) if next == *note => {}
-                    Some(next) => return Ok(Watched::Changed(next)),
+                    Some(next) => return Ok(Watched::Changed(next.into())),
                     None => return Err(self.held(note)),
                 },
             }
