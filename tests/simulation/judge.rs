@@ -226,8 +226,6 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         (3 | 13, _) if outcome.has(Fault::RefusedObject) => true,
         // Writes may have passed while the block was lifted.
         (3 | 13, _) if command.blocks_writes() && outcome.has_lost_a_block() => true,
-        // A copy says that its source has changed, and a clear that it has kept newer objects.
-        (3 | 13, _) => has_writes && matches!(command, Command::Copy { .. } | Command::Clear(_)),
         // Only objects identify a collection with tenants, and applications may have rewritten all that the job remembers.
         (3 | 8, _)
             if has_writes
@@ -238,6 +236,8 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         {
             true
         }
+        // A copy says that its source has changed, and a clear that it has kept newer objects.
+        (3 | 13, _) => has_writes && matches!(command, Command::Copy { .. } | Command::Clear(_)),
         // The pause is simulated by an earlier start of the job, which no longer fits a name that it has chosen.
         (8, _)
             if outcome.has(Fault::LongPause) && outcome.printed.contains("all possible names") =>
