@@ -215,9 +215,13 @@ impl Disturber {
             Fault::NewTenant => sites.application().add_a_tenant(self.subject),
             Fault::DeletedTenant => sites.application().delete_a_tenant(self.subject),
             Fault::DeactivatedTenant => sites.application().deactivate_a_tenant(self.subject),
-            Fault::ActivatedTenant => sites
-                .application()
-                .activate_a_tenant(self.subject, request.method == "PUT"),
+            Fault::ActivatedTenant => {
+                // The program looks at several tenants one by one, and then activates them together.
+                let is_racing = request.method == "PUT" || request.path.contains("/tenants/");
+                sites
+                    .application()
+                    .activate_a_tenant(self.subject, is_racing);
+            }
             Fault::NewProperty => sites.application().add_the_property(),
             Fault::NewAlias => sites.application().add_an_alias(self.subject),
             Fault::DeletedCollection => sites.application().delete_collection(SHORT_LIVED),
