@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 
 pub(crate) use heartbeat::Heartbeat;
 
-/// Hides the type of a future that many others await. The compiler would prove anew for each way to it that it can move
+/// Hides the type of a future that many others await. The compiler would prove again for each caller that it can move
 /// between threads, which takes much of the time of a build.
 pub(crate) fn erased<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
     Box::pin(future)

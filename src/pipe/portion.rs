@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The number of time-outs after which a request is halved.
 const TIME_OUTS: u32 = 2;
-/// So many successes of any speed count like one quick request.
+/// This number of successes of any speed counts like one quick request.
 const SERIES: u32 = 16;
 /// The maximum never grows beyond this number of objects.
 const LARGEST: usize = 10_000;

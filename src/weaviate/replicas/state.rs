@@ -16,7 +16,7 @@ const MAX_DISPUTED: usize = 10_000;
 /// The replication settings of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Replication {
-    /// Every shard has at least so many replicas.
+    /// Every shard has at least this many replicas.
     pub factor: usize,
     /// No shard has more.
     pub most: usize,

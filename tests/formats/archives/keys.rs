@@ -66,7 +66,7 @@ fn a_passed_drill_counts_as_a_decryption() {
 
 #[test]
 fn a_checkpoint_is_encrypted_with_the_index_key() {
-    // The index of so many objects does not fit into a record.
+    // The index of this many objects does not fit into a record.
     let world = secret_world(1_500);
     new_key(&world, "index");
     let words = format!("{BACKUP} --differential --checkpoint b/.jobs --batch-size 300 --verify");

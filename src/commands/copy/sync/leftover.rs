@@ -1,4 +1,4 @@
-//! Keeps the job of a sync that has stopped from standing in the way. A copy in the other direction has the same names,
+//! Keeps the job of a stopped sync from blocking others. A copy in the other direction has the same names,
 //! so it would meet that job.
 
 use crate::commands::copy::cancel::cancel;
