@@ -168,6 +168,10 @@ async fn split_for_idle_worker<S: Source, K: Sink>(
         Err(error) if error.is_transient() => return Ok(()),
         Err(error) => return Err(error),
     };
+    let _alone = shared.splitting.lock().await;
+    if !shared.has_idle_worker() {
+        return Ok(());
+    }
     let (parent, child) = shared.committer.split(lane.id, end).await?;
     lane.bounds = parent.bounds;
     shared.context.reporter.event(&Event::Split {

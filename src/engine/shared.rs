@@ -46,6 +46,8 @@ pub(super) struct Shared<S: Source, K: Sink> {
     load_reported: Mutex<Option<Instant>>,
     lane_queue: Mutex<LaneQueue>,
     pub lane_added: Notify,
+    /// Held during a split. Two splits for one idle worker would leave a lane that runs alone at the end.
+    pub splitting: tokio::sync::Mutex<()>,
     /// The reading tasks. They use both ends until they have really ended, which may be after they were stopped.
     pub readers: TaskTracker,
 }
@@ -104,6 +106,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
                 active: 0,
             }),
             lane_added: Notify::new(),
+            splitting: tokio::sync::Mutex::default(),
             readers: TaskTracker::new(),
         }
     }

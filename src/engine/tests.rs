@@ -2,6 +2,7 @@
 
 mod failures;
 mod sparse;
+mod splits;
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -248,7 +248,8 @@ impl Source for ArchiveSource {
         };
         let first = frame + u64::from(*ordinal > 0);
         let left = to.saturating_sub(first);
-        Ok((left >= 2).then(|| Cursor::At {
+        // The rest of a frame that is begun is work for this lane, too.
+        Ok((left + u64::from(*ordinal > 0) >= 2).then(|| Cursor::At {
             frame: first + left / 2,
             ordinal: 0,
         }))

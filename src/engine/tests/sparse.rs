@@ -42,9 +42,10 @@ impl Source for Sparse {
     }
 }
 
-struct Search(Arc<Mutex<Vec<Cursor>>>, bool);
+/// One pass over the source that the function makes.
+pub(super) struct Search<F>(pub F);
 
-impl Verb for Search {
+impl<S: Source, F: Fn() -> S + Send + Sync + 'static> Verb for Search<F> {
     type Stage = Stage;
     type Facts = Facts;
 
@@ -61,11 +62,7 @@ impl Verb for Search {
     }
 
     async fn ends(&self, _: Pass, _: &Job, _: &Facts) -> Result<Ends> {
-        let (asked, is_broken) = (self.0.clone(), self.1);
-        Ok(Ends::new(
-            Sparse { is_broken, asked },
-            Objects(Arc::default()),
-        ))
+        Ok(Ends::new(self.0(), Objects(Arc::default())))
     }
 
     fn summary(&self, job: &Job, _: &Facts) -> Result<Summary> {
@@ -93,7 +90,11 @@ async fn a_resumed_job_does_not_read_again_what_is_not_selected() {
         let context = Context::new(reporter, Policy::default(), stop, Tuning::default());
         let folder = Arc::new(dir.open_job(&id).unwrap());
         let opened = folder.open_store().unwrap();
-        let search = Search(asked.clone(), is_broken);
+        let shared = asked.clone();
+        let search = Search(move || Sparse {
+            is_broken,
+            asked: shared.clone(),
+        });
         let outcome = engine::run(&search, folder, opened, &context).await;
         let first = asked.lock().first().cloned();
         (outcome.map(|summary| summary.tally.accepted), first)
