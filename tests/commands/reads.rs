@@ -82,18 +82,18 @@ fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
 #[test]
 fn a_sync_splits_a_read_that_the_server_refuses() {
     let few_results = Settings {
-        query_maximum_results: 20,
+        query_maximum_results: 200,
         ..Settings::default()
     };
     let small_replies = Settings {
-        grpc_max_message_size: 4_000,
+        grpc_max_message_size: 100_000,
         ..Settings::default()
     };
     for settings in [few_results, small_replies] {
         let world = World::new(settings);
-        world.store().fill("Article", 2, 16, 1);
+        world.store().fill("Article", 2, 256, 1);
         world.run("col copy Article Copy --sync").with(0);
-        add_objects(world.store(), 7, 60);
+        add_objects(world.store(), 7, 300);
         world.run("col copy Article Copy --sync").with(0);
         world.assert_equal("Article", "Copy");
     }
