@@ -21,7 +21,7 @@ use std::time::Instant;
 use crate::error::{Error, Reaction, Result};
 use crate::job::Lane;
 use crate::model::{CollectionName, Definition, Key};
-use crate::pipe::{Appetite, Applied, Buffers, Masked, Page, Portion, Sink, Walk};
+use crate::pipe::{Appetite, Applied, Buffers, Masked, Pace, Page, Portion, Sink, Walk};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::api::properties::PropertyRules;
@@ -58,6 +58,7 @@ pub struct CollectionSink {
     buffers: Buffers,
     /// The maximum request size learned from time-outs, for all lanes.
     portion: Mutex<Portion>,
+    pace: Mutex<Pace>,
     /// The maximum bytes of a request in each [`Language`], learned from refusals.
     size_limits: [AtomicUsize; 2],
     /// The state of the first batch of the job.
@@ -87,6 +88,7 @@ impl CollectionSink {
             grpc_leads: tokio::sync::Mutex::new(GrpcTarget::Unknown),
             buffers: Buffers::default(),
             portion: Mutex::default(),
+            pace: Mutex::default(),
             size_limits: [usize::MAX; 2].map(AtomicUsize::new),
             first: First::over(),
             repeats: None,
@@ -140,7 +142,7 @@ impl CollectionSink {
         // A stack of ranges, so that finished objects stay finished if the attempt is interrupted.
         let mut ranges = batch.unsettled();
         while let Some(range) = ranges.pop() {
-            let range = self.affordable(range, &mut ranges);
+            let range = self.affordable(&batch.request, range, &mut ranges);
             let limit = &self.size_limits[batch.request.language() as usize];
             let bytes = batch.request.bytes_of(range.clone());
             if range.len() > 1 && bytes > limit.load(Ordering::Relaxed) {
@@ -150,9 +152,16 @@ impl CollectionSink {
             let began = Instant::now();
             let Err(error) = self.send(batch, range.clone()).await else {
                 self.portion().went_well(range.len(), began.elapsed());
+                self.pace.lock().carried(bytes, began.elapsed());
                 batch.time_outs.clear();
                 continue;
             };
+            if error.is_time_out()
+                && self.pace.lock().lost(bytes, began.elapsed())
+                && range.len() > 1
+            {
+                batch.displacements = DISPLACEMENTS;
+            }
             if error.is_time_out() && batch.time_outs.count() {
                 self.portion().halve(range.len(), began.elapsed());
                 if range.len() > 1 {
@@ -181,11 +190,16 @@ impl CollectionSink {
     }
 
     /// The start of a range, as large as a request may be. The rest is pushed back to `ranges`.
-    fn affordable(&self, range: Range<usize>, ranges: &mut Vec<Range<usize>>) -> Range<usize> {
-        let end = range
-            .start
-            .saturating_add(self.portion().most())
-            .min(range.end);
+    fn affordable(
+        &self,
+        request: &Request,
+        range: Range<usize>,
+        ranges: &mut Vec<Range<usize>>,
+    ) -> Range<usize> {
+        let (bytes, mut pace) = (request.bytes_of(range.clone()), self.pace.lock());
+        pace.probe_before(bytes);
+        let timely = range.len().div_ceil(bytes.div_ceil(pace.most()).max(1));
+        let end = range.start + timely.min(self.portion().most());
         if end < range.end {
             ranges.push(end..range.end);
         }

@@ -3,6 +3,7 @@
 use elysiactl::weaviate::Transport;
 use support::Fixture;
 
+use crate::network::calls::CALLS;
 use crate::network::relay::Relay;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -30,4 +31,20 @@ async fn pages_and_batches_shrink_until_they_pass_between_two_cuts() {
         assert_eq!(back.exit_code, 0, "{back:?}");
         fixture.assert_equal("Copy", &[], "between cuts");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_first_batch_begins_with_a_small_request() {
+    let mut fixture = Fixture::empty().transport(Transport::Grpc).start().await;
+    fixture.store().fill("Article", 100, 2_048, 1);
+    fixture.batch_size = 100;
+    let archive = fixture.archive().await;
+    let committed = fixture.recorder.committed();
+    assert_eq!(
+        fixture.restore(&archive, "Copy").await.unwrap().exit_code,
+        0
+    );
+    let batches = fixture.recorder.committed() - committed;
+    assert!(fixture.sandbox.count(CALLS.0, CALLS.1) > batches as usize);
+    fixture.assert_equal("Copy", &[], "after a probe");
 }
