@@ -266,6 +266,12 @@ pub trait Sink: Send + Sync + 'static {
     /// are. The effect need not be durable before [`Sink::barrier`].
     fn apply(&self, batch: &mut Self::Batch) -> impl Future<Output = Result<Applied>> + Send;
 
+    /// Asked before each attempt to apply a batch without an intent. If the batch is too large for this end, it is not
+    /// applied any more: each call returns its next objects for a smaller batch, until none are left.
+    fn piece(&self, _: &mut Self::Batch) -> Result<Option<Page>> {
+        Ok(None)
+    }
+
     /// The number of objects that a failed batch has stored so far. If it grows between two tries, the batch makes
     /// progress.
     fn done(_: &Self::Batch) -> usize {

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use futures_util::future::BoxFuture;
+
 use super::committer::Submitted;
 use super::reader::Reader;
 use super::shared::Shared;
@@ -47,12 +49,7 @@ pub(super) async fn walk<S: Source, K: Sink>(
     let (mut reached, mut unselected) = (lane.cursor.clone(), 0);
     loop {
         let mut batch = shared.sink.begin(&lane);
-        let mut gathered = Gathered {
-            began: Instant::now(),
-            keys: Vec::new(),
-            readable: Vec::new(),
-            end: reached.clone(),
-        };
+        let mut gathered = Gathered::at(reached.clone());
         let end = loop {
             let page = match reader.next().await {
                 Ok(page) => page,
@@ -109,6 +106,15 @@ enum End {
 }
 
 impl Gathered {
+    fn at(end: Cursor) -> Self {
+        Gathered {
+            began: Instant::now(),
+            keys: Vec::new(),
+            readable: Vec::new(),
+            end,
+        }
+    }
+
     fn add(&mut self, page: Page) {
         let first = self.keys.len();
         self.keys.extend(page.keys);
@@ -201,7 +207,12 @@ async fn apply<S: Source, K: Sink>(
     let policy = &shared.context.policy;
     let mut tries = policy.tries("store a batch");
     let mut done = 0;
+    // Only among keys is there a cursor after each object.
+    let is_divisible = !K::NEEDS_INTENT && matches!(gathered.end, Cursor::After(_));
     let applied = loop {
+        if is_divisible && let Some(first) = shared.sink.piece(batch)? {
+            return apply_pieces(shared, lane, batch, first, gathered.end).await;
+        }
         let error = match shared.sink.apply(batch).await {
             Ok(applied) => break applied,
             Err(error) => error,
@@ -233,6 +244,37 @@ async fn apply<S: Source, K: Sink>(
     Ok(submitted)
 }
 
+/// Applies the pieces of a batch that ends at `end` as batches of their own.
+fn apply_pieces<'a, S: Source, K: Sink>(
+    shared: &'a Shared<S, K>,
+    lane: &'a mut Lane,
+    whole: &'a mut K::Batch,
+    mut piece: Page,
+    end: Cursor,
+) -> BoxFuture<'a, Result<Submitted>> {
+    Box::pin(async move {
+        // An upload that was given up may still arrive. An empty batch takes its number, so that it replaces no piece.
+        let (mut batch, mut gathered) =
+            (shared.sink.begin(lane), Gathered::at(lane.cursor.clone()));
+        loop {
+            apply(shared, lane, &mut batch, gathered)
+                .await?
+                .durable()
+                .await?;
+            if shared.halt.is_cancelled() {
+                return Err(stop::interrupted());
+            }
+            (batch, gathered) = (shared.sink.begin(lane), Gathered::at(lane.cursor.clone()));
+            shared.sink.append(&mut batch, &piece)?;
+            gathered.add(piece);
+            match shared.sink.piece(whole)? {
+                Some(next) => piece = next,
+                None => return apply(shared, lane, &mut batch, Gathered { end, ..gathered }).await,
+            }
+        }
+    })
+}
+
 /// Repeats a batch of which the journal has only the intent.
 async fn repeat<S: Source, K: Sink>(
     shared: &Shared<S, K>,
@@ -248,12 +290,7 @@ async fn repeat<S: Source, K: Sink>(
             shared.source.again(lane, intent, &keys)
         })
         .await?;
-    let mut gathered = Gathered {
-        began: Instant::now(),
-        keys: Vec::new(),
-        readable: Vec::new(),
-        end: intent.end.clone(),
-    };
+    let mut gathered = Gathered::at(intent.end.clone());
     let mut batch = shared.sink.begin(lane);
     shared.sink.append(&mut batch, &page)?;
     gathered.add(page);

@@ -249,7 +249,9 @@ impl Job {
                 receipt.seq
             ));
         }
-        if !is_forward(&lane.cursor, &cursor) {
+        // A batch that was given up for smaller ones only uses up its number.
+        let is_given_up = receipt.count == 0 && receipt.rejected == 0 && lane.cursor == cursor;
+        if !is_given_up && !is_forward(&lane.cursor, &cursor) {
             return illegal(format!(
                 "worker {id} would go back from {:?} to {cursor:?}",
                 lane.cursor

@@ -127,6 +127,13 @@ impl Storage for AppendAware {
         self.inner.write(key, bytes)
     }
 
+    fn impatient(&self) -> Option<Arc<dyn Storage>> {
+        Some(Arc::new(AppendAware::new(
+            self.inner.impatient()?,
+            self.is_append_only,
+        )))
+    }
+
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
         self.changing(key)?.append_file(key)
     }

@@ -32,6 +32,7 @@ pub use staging::{Staging, maybe_unfinished};
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::error::{Error, Kind, Result};
 
@@ -75,6 +76,12 @@ pub trait Storage: Send + Sync {
     /// Writes a whole object. Its content is durable after [`Written::sync`], and its name after
     /// [`Storage::sync_folder`]. A crash before that may leave a part of the object.
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>>;
+
+    /// The same storage for a caller that can make its objects smaller. If an upload is cut or times out,
+    /// [`Storage::write`] returns that error and does not retry. `None` if there are no uploads.
+    fn impatient(&self) -> Option<Arc<dyn Storage>> {
+        None
+    }
 
     /// Opens a file that can be changed in place, and creates it if it is missing. Its name is durable after
     /// [`Storage::sync_folder`]. Object stores do not support this.

@@ -6,7 +6,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
+use crate::archive::ends::pieces::{Pieces, SMALL_PART, UploadSize};
 use crate::archive::index::{Hashing, Indexed};
 use crate::archive::layout::document::stream::StreamedDocument;
 use crate::archive::layout::{Encoder, Placed, UnitWriter};
@@ -14,7 +16,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::{Both, Digester, Shape, Tallies};
 use crate::job::{Conflicts, Lane, LaneId, Receipt, Written};
 use crate::model::{Definition, Key, Times};
-use crate::pipe::{Appetite, Applied, Page, Reject, Sink, Vector, Visit};
+use crate::pipe::{Appetite, Applied, Page, Reject, Sink, TimeOuts, Vector, Visit};
 use crate::sync::Mutex;
 
 /// How a sink works. May change between runs, except for the digest.
@@ -47,6 +49,7 @@ pub struct ArchiveSink {
     /// The encoders of finished batches, to reuse their memory.
     idle: Mutex<Vec<Box<dyn Encoder>>>,
     is_poisoned: AtomicBool,
+    upload_size: Mutex<UploadSize>,
 }
 
 /// A batch that is being written.
@@ -64,6 +67,10 @@ pub struct Batch {
     index: Vec<Indexed>,
     unreadable: Vec<Reject>,
     receipt: Option<Receipt>,
+    /// True if the caller asks for pieces before each attempt.
+    is_divisible: bool,
+    time_outs: TimeOuts,
+    pieces: Option<Pieces>,
 }
 
 impl Batch {
@@ -147,6 +154,9 @@ impl ArchiveSink {
             shape: shape.transpose()?,
             idle: Mutex::default(),
             is_poisoned: AtomicBool::new(false),
+            upload_size: Mutex::new(UploadSize::new(
+                options.part_bytes > SinkOptions::default().part_bytes,
+            )),
         })
     }
 
@@ -200,7 +210,22 @@ impl ArchiveSink {
             None => &[],
         };
         let is_usual = stored.len() <= LARGEST_KEPT;
-        let placed = self.writer.place(batch.lane, batch.seq, stored)?;
+        let (bytes, began) = (stored.len(), Instant::now());
+        let placed = match self.writer.uploads() {
+            Some(uploads) if batch.is_divisible && bytes > SMALL_PART => {
+                uploads.offer(batch.lane, batch.seq, stored)
+            }
+            _ => self.writer.place(batch.lane, batch.seq, stored),
+        };
+        if placed.as_ref().is_err_and(Error::is_time_out) {
+            self.upload_size
+                .lock()
+                .lost(bytes, began.elapsed(), &mut batch.time_outs);
+        }
+        let placed = placed?;
+        if bytes > 0 {
+            self.upload_size.lock().carried(bytes, began.elapsed());
+        }
         if !batch.index.is_empty() {
             self.writer.index(batch.lane, batch.seq, &batch.index)?;
         }
@@ -247,6 +272,9 @@ impl Sink for ArchiveSink {
             index: Vec::new(),
             unreadable: Vec::new(),
             receipt: None,
+            is_divisible: false,
+            time_outs: TimeOuts::default(),
+            pieces: None,
         }
     }
 
@@ -279,6 +307,30 @@ impl Sink for ArchiveSink {
             left: Vec::new(),
             rejects: batch.unreadable.clone(),
         })
+    }
+
+    fn piece(&self, batch: &mut Batch) -> Result<Option<Page>> {
+        let Some(uploads) = self.writer.uploads().filter(|_| batch.count > 1) else {
+            return Ok(None);
+        };
+        self.check(batch)?;
+        batch.is_divisible = true;
+        let bytes = match &mut batch.encoder {
+            Some(encoder) => encoder.finish()?.len(),
+            None => 0,
+        };
+        // One lock for both, so that the first piece is never the whole part.
+        let size = self.upload_size.lock();
+        if let Some(mut encoder) = batch.encoder.take_if(|_| size.is_exceeded_by(bytes)) {
+            batch.pieces = Some(Pieces {
+                reader: uploads.read_back(&mut *encoder)?,
+                objects: batch.count as usize,
+                object_bytes: bytes.div_ceil(batch.count as usize),
+                unreadable: std::mem::take(&mut batch.unreadable),
+            });
+        }
+        let pieces = batch.pieces.as_mut().filter(|it| it.objects > 0);
+        pieces.map(|it| it.take(size.most())).transpose()
     }
 
     fn origin(&self) -> Option<u64> {

@@ -35,6 +35,10 @@ impl PartFormat for Encrypted {
         self.plain.extension() + ENDING
     }
 
+    fn plain(&self) -> Option<&dyn PartFormat> {
+        Some(&*self.plain)
+    }
+
     fn encoder(&self, header: &Header, part_bytes: u64) -> Result<Box<dyn Encoder>> {
         Ok(Box::new(Encrypting {
             plain: self.plain.encoder(header, part_bytes)?,
@@ -93,6 +97,10 @@ impl Encoder for Encrypting {
             None => self.encryption.encrypt(self.plain.finish()?)?,
         };
         Ok(self.stored.insert(stored))
+    }
+
+    fn finish_plain(&mut self) -> Result<&[u8]> {
+        self.plain.finish()
     }
 
     fn restart(&mut self) {

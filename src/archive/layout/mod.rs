@@ -159,6 +159,11 @@ pub(crate) trait UnitWriter: Send + Sync {
     /// Durable only after [`UnitWriter::sync`].
     fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed>;
 
+    /// `None` unless units are uploaded.
+    fn uploads(&self) -> Option<&dyn Uploads> {
+        None
+    }
+
     /// True if [`UnitWriter::index`] is to be called for each unit with objects.
     fn wants_index(&self) -> bool {
         false
@@ -178,6 +183,15 @@ pub(crate) trait UnitWriter: Send + Sync {
     fn sync(&self) -> Result<()>;
 }
 
+/// Uploads units that can be replaced by smaller ones.
+pub(crate) trait Uploads {
+    /// Like [`UnitWriter::place`], but an upload that is cut or times out is not repeated.
+    fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed>;
+
+    /// Reads the objects of an encoder back.
+    fn read_back(&self, encoder: &mut dyn Encoder) -> Result<Box<dyn UnitReader>>;
+}
+
 /// Where a unit was written.
 pub(crate) struct Placed {
     pub place: Option<Place>,
@@ -195,6 +209,11 @@ pub(crate) trait Encoder: Visit + Send {
 
     /// Completes the unit, with or without objects, and returns its stored bytes.
     fn finish(&mut self) -> Result<&[u8]>;
+
+    /// Like [`Encoder::finish`], without encryption.
+    fn finish_plain(&mut self) -> Result<&[u8]> {
+        self.finish()
+    }
 
     /// Starts a new unit and keeps the memory.
     fn restart(&mut self);

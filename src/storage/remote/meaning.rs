@@ -4,7 +4,7 @@ use std::error::Error as _;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use object_store::Error as Cause;
-use object_store::client::HttpError;
+use object_store::client::{HttpError, HttpErrorKind};
 
 use super::reply::{Reply, Trouble};
 use super::service::Service;
@@ -158,6 +158,13 @@ fn unanswered(cause: Cause, doing: &str) -> Error {
 fn is_of_the_network(cause: &Cause) -> bool {
     let mut chain = std::iter::successors(cause.source(), |error| (*error).source());
     chain.any(|error| error.is::<HttpError>() || error.is::<std::io::Error>())
+}
+
+/// True if a request was under way when its connection broke or its time was up.
+pub(super) fn is_cut(error: &Error) -> bool {
+    let chain = std::iter::successors(error.source(), |error| (*error).source());
+    let mut of_http = chain.filter_map(|error| error.downcast_ref::<HttpError>());
+    error.is_transient() && of_http.any(|it| it.kind() != HttpErrorKind::Connect)
 }
 
 /// A short reason. The full chain is available as the cause.

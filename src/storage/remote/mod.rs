@@ -37,7 +37,7 @@ use self::reply::Reply;
 use self::requests::Requests;
 use self::transport::Lock;
 use super::{AppendFile, Durable, Handle, Storage, Swapped, Written, too_long};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
 use crate::sync::Mutex;
 
@@ -59,6 +59,8 @@ pub(super) struct Remote {
     written: Arc<Mutex<HashSet<u64>>>,
     /// Whether the store honours conditions, once that is known.
     has_conditions: Arc<Mutex<Option<bool>>>,
+    /// See [`Storage::impatient`].
+    is_impatient: bool,
 }
 
 impl Remote {
@@ -68,6 +70,7 @@ impl Remote {
             requests: Requests::new(policy.clone())?,
             written: Arc::default(),
             has_conditions: Arc::default(),
+            is_impatient: false,
         })
     }
 
@@ -92,15 +95,21 @@ impl Remote {
     {
         let (client, location) = (self.client.clone(), self.location(key)?);
         let doing = format!("cannot {} `{}`", action.verb(), self.path(key).display());
+        let is_impatient = self.is_impatient && action == Action::Write;
         let shared = Arc::new((client, location, doing, request));
         self.requests.run("use the object store", move || {
             let shared = shared.clone();
             async move {
                 let (client, location, doing, request) = &*shared;
                 let request = |store| request(store, location.clone());
-                client.send(action, doing, request).await
+                match client.send(action, doing, request).await {
+                    Err(error) if is_impatient && meaning::is_cut(&error) => {
+                        Ok(Err(error.with_reaction(Reaction::TimedOut { after: None })))
+                    }
+                    outcome => outcome.map(Ok),
+                }
             }
-        })
+        })?
     }
 
     /// As [`Remote::ask`], to read an object. Some stores show a new object only after a moment: one that this process has
@@ -272,6 +281,13 @@ impl Storage for Remote {
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
         self.put(key, bytes)?;
         Ok(Box::new(Durable))
+    }
+
+    fn impatient(&self) -> Option<Arc<dyn Storage>> {
+        Some(Arc::new(Remote {
+            is_impatient: true,
+            ..self.clone()
+        }))
     }
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {

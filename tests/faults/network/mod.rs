@@ -17,6 +17,7 @@ mod keys;
 mod lives;
 mod loading;
 mod middleman;
+mod parts;
 mod passing;
 mod probes;
 mod refused;

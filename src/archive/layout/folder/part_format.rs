@@ -23,6 +23,11 @@ pub(crate) trait PartFormat: Send + Sync {
     /// The file extension of a part, with its dot.
     fn extension(&self) -> String;
 
+    /// The format within the encryption, if parts are encrypted.
+    fn plain(&self) -> Option<&dyn PartFormat> {
+        None
+    }
+
     /// An encoder for parts that are full at `part_bytes`. A part without objects must be readable.
     fn encoder(&self, header: &Header, part_bytes: u64) -> Result<Box<dyn Encoder>>;
 

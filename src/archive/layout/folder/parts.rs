@@ -5,16 +5,18 @@ use std::sync::Arc;
 
 use super::part_format::PartFormat;
 use crate::archive::header::Header;
-use crate::archive::layout::{Encoder, Location, Placed, UnitWriter};
+use crate::archive::layout::{Encoder, Location, Placed, UnitReader, UnitWriter, Uploads};
 use crate::archive::trailer::{Frame, Hex, hex};
 use crate::error::{Error, Kind, Result};
 use crate::job::{LaneId, Receipt};
-use crate::storage::Written;
+use crate::pipe::Buffers;
+use crate::storage::{Storage, Written};
 use crate::sync::Mutex;
 
 /// The parts of an unfinished archive.
 pub(super) struct Parts {
     at: Location,
+    impatient: Option<Arc<dyn Storage>>,
     header: Header,
     format: Arc<dyn PartFormat>,
     unsynced: Mutex<Vec<Box<dyn Written>>>,
@@ -24,10 +26,49 @@ impl Parts {
     pub fn new(at: &Location, header: &Header, format: &Arc<dyn PartFormat>) -> Self {
         Parts {
             at: at.clone(),
+            impatient: at.storage.impatient(),
             header: header.clone(),
             format: format.clone(),
             unsynced: Mutex::default(),
         }
+    }
+
+    fn write(
+        &self,
+        storage: &dyn Storage,
+        lane: LaneId,
+        seq: u64,
+        stored: &[u8],
+    ) -> Result<Placed> {
+        let (length, hash) = (stored.len() as u64, *blake3::hash(stored).as_bytes());
+        if length > 0 {
+            self.at.check_space(length)?;
+            let key = self
+                .at
+                .within(&path(&self.at, &*self.format, (lane, seq), &hash));
+            let written = storage.write(&key, stored)?;
+            self.unsynced.lock().push(written);
+        }
+        Ok(Placed {
+            place: None,
+            length,
+            hash,
+        })
+    }
+}
+
+impl Uploads for Parts {
+    fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed> {
+        let storage = self.impatient.as_ref().unwrap_or(&self.at.storage);
+        self.write(&**storage, lane, seq, stored)
+    }
+
+    fn read_back(&self, encoder: &mut dyn Encoder) -> Result<Box<dyn UnitReader>> {
+        let (plain, buffers) = (encoder.finish_plain()?, Buffers::default());
+        let mut bytes = buffers.take(plain.len());
+        bytes.extend_from_slice(plain);
+        let format = self.format.plain().unwrap_or(&*self.format);
+        format.reader(&self.header, bytes, &buffers)
     }
 }
 
@@ -37,20 +78,11 @@ impl UnitWriter for Parts {
     }
 
     fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed> {
-        let (length, hash) = (stored.len() as u64, *blake3::hash(stored).as_bytes());
-        if length > 0 {
-            self.at.check_space(length)?;
-            let key = self
-                .at
-                .within(&path(&self.at, &*self.format, (lane, seq), &hash));
-            let written = self.at.storage.write(&key, stored)?;
-            self.unsynced.lock().push(written);
-        }
-        Ok(Placed {
-            place: None,
-            length,
-            hash,
-        })
+        self.write(&*self.at.storage, lane, seq, stored)
+    }
+
+    fn uploads(&self) -> Option<&dyn Uploads> {
+        self.impatient.is_some().then_some(self)
     }
 
     fn sync(&self) -> Result<()> {

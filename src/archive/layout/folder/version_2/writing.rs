@@ -16,7 +16,9 @@ use crate::archive::layout::folder::Folder;
 use crate::archive::layout::folder::manifest::read_head;
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::{check_written, frames, remove_unlisted};
-use crate::archive::layout::{Encoder, End, Found, Layout, Location, Placed, Sealed, UnitWriter};
+use crate::archive::layout::{
+    Encoder, End, Found, Layout, Location, Placed, Sealed, UnitWriter, Uploads,
+};
 use crate::archive::trailer::{Frame, Hex, KeyText, Trailer, hex};
 use crate::archive::workspace::{List, Workspace};
 use crate::error::{Error, Kind, Result};
@@ -371,6 +373,10 @@ impl UnitWriter for Indexing {
 
     fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed> {
         self.parts.place(lane, seq, stored)
+    }
+
+    fn uploads(&self) -> Option<&dyn Uploads> {
+        self.parts.uploads()
     }
 
     fn wants_index(&self) -> bool {

@@ -1,0 +1,105 @@
+//! Divides a part that is too large for the link to its store.
+//!
+//! An upload cannot continue after a cut, and the pieces of a multipart upload have at least 5 MiB. So the objects of
+//! such a part go into smaller parts. They are decoded from the part, because keeping their pages would cost every
+//! backup memory.
+
+use std::time::Duration;
+
+use crate::archive::layout::UnitReader;
+use crate::error::{Error, Kind, Result};
+use crate::job::Cursor;
+use crate::pipe::{Budget, Pace, Page, Portion, Reject, TimeOuts};
+
+/// If the upload of a smaller part fails, its size is not the cause.
+pub(super) const SMALL_PART: usize = 64 << 10;
+/// The maximum memory of the objects of a piece.
+const PIECE_MEMORY: usize = 4 << 20;
+const KIB: usize = 1 << 10;
+
+/// What the link to a store carries in one upload.
+#[derive(Default)]
+pub(super) struct UploadSize {
+    pace: Pace,
+    /// In KiB.
+    portion: Portion,
+    /// True while a size that the user chose has not failed.
+    is_chosen: bool,
+}
+
+impl UploadSize {
+    pub fn new(is_chosen: bool) -> Self {
+        UploadSize {
+            is_chosen,
+            ..UploadSize::default()
+        }
+    }
+
+    pub fn most(&self) -> usize {
+        let timely = if self.is_chosen {
+            usize::MAX
+        } else {
+            self.pace.most()
+        };
+        timely.min(self.portion.most().saturating_mul(KIB))
+    }
+
+    /// With a margin, because the size of a piece is an estimate.
+    pub fn is_exceeded_by(&self, bytes: usize) -> bool {
+        bytes > SMALL_PART && bytes / 3 * 2 > self.most()
+    }
+
+    pub fn carried(&mut self, bytes: usize, took: Duration) {
+        self.pace.carried(bytes, took);
+        // A piece of half the maximum counts as a full one.
+        self.portion.went_well(2 * bytes / KIB, took);
+    }
+
+    pub fn lost(&mut self, bytes: usize, took: Duration, time_outs: &mut TimeOuts) {
+        self.pace.lost(bytes, took);
+        if time_outs.count() {
+            self.portion.halve(bytes / KIB, took);
+            self.is_chosen = false;
+        }
+    }
+}
+
+/// The objects of a part that are not in a smaller part yet.
+pub(super) struct Pieces {
+    pub reader: Box<dyn UnitReader>,
+    pub objects: usize,
+    /// The average stored bytes of an object; at least 1.
+    pub object_bytes: usize,
+    pub unreadable: Vec<Reject>,
+}
+
+impl Pieces {
+    /// The next objects, for a part of about `most` bytes or fewer.
+    pub fn take(&mut self, most: usize) -> Result<Page> {
+        let pieces = (self.objects * self.object_bytes).div_ceil(most).max(1);
+        let wanted = self.objects.div_ceil(pieces);
+        let taken = self.reader.take(Budget::of(wanted as u32, PIECE_MEMORY))?;
+        let (Some(last), Some(left)) = (
+            taken.keys.last(),
+            self.objects.checked_sub(taken.keys.len()),
+        ) else {
+            return Err(Error::new(
+                Kind::Failed,
+                "a file of the archive does not have the objects that were encoded",
+            ));
+        };
+        self.objects = left;
+        let passed = self
+            .unreadable
+            .extract_if(.., |it| left == 0 || it.key <= *last);
+        Ok(Page {
+            unreadable: passed.collect(),
+            end: Cursor::After(last.clone()),
+            keys: taken.keys,
+            objects: taken.objects,
+            unselected: Vec::new(),
+            bytes: taken.bytes,
+            is_last: left == 0,
+        })
+    }
+}

@@ -1,0 +1,30 @@
+//! A link to an object store that never carries the upload of a whole part.
+
+use support::object_store::ObjectStore;
+use support::program::{World, start};
+
+use crate::network::relay::Relay;
+
+#[test]
+fn parts_shrink_until_they_pass_between_two_cuts() {
+    for flags in ["", "--format parquet --append-only"] {
+        let (world, store) = (World::with(0), ObjectStore::start());
+        world.store().fill("Wide", 100, 512, 1);
+        let run = |words: &str, url: &str| {
+            let mut command = world.command(words);
+            command
+                .envs(store.environment())
+                .env("AWS_ENDPOINT_URL", url);
+            start(command).wait().with(0)
+        };
+        let url = store.environment()[0].1.clone();
+        let backup =
+            format!("col backup Wide -o s3://backups --compression none --retry-for 60s {flags}");
+        let archive = run(backup.trim(), &Relay::to(&url, 100_000).url).path();
+        run(
+            &format!("col restore {} --name Copy --verify", archive.display()),
+            &url,
+        );
+        world.assert_equal("Wide", "Copy");
+    }
+}
