@@ -17,7 +17,7 @@ use super::meaning;
 use super::profile::Profile;
 use super::service::Service;
 use super::settings;
-use super::transport::Connector;
+use super::transport::{Connector, READ_TIMEOUT};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::read_small;
 
@@ -188,7 +188,7 @@ fn client_options(beginning: &str) -> Result<ClientOptions> {
     settings::check_variables(beginning)?;
     let usual = ClientOptions::new()
         .with_connect_timeout(Duration::from_secs(10))
-        .with_read_timeout(Duration::from_secs(90))
+        .with_read_timeout(READ_TIMEOUT)
         .with_timeout_disabled();
     let options = std::env::vars_os().fold(usual, |options, (name, value)| {
         let name = name.to_str().and_then(|name| name.strip_prefix(beginning));

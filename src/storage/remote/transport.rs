@@ -3,8 +3,8 @@
 //! An upload gets time according to its size, and a checksum where the client sends none. The headers of a reply that name
 //! a region or a lock are passed on.
 
+use std::collections::HashMap;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -23,11 +23,19 @@ use object_store::{ClientConfigKey, ClientOptions};
 
 use super::listing;
 use super::reply::Reply;
+use crate::sync::Mutex;
 
-/// An upload may be as slow as this, in bytes per second, before its first time-out.
+/// The default time for a reply.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// An upload gets a second for this many bytes, in addition to the time for a reply.
 const SLOWEST: usize = 16 << 10;
 
-/// The time for an upload doubles after each time-out, at most this often.
+/// But the upload of a usual part counts as stalled after this time.
+const STALL: Duration = Duration::from_secs(60);
+const USUAL_PART: usize = 8 << 20;
+
+/// The time for an upload doubles after each of its time-outs, at most this often.
 const MOST_DOUBLINGS: u32 = 6;
 
 /// The headers with the end of a retention period, and those of a legal hold.
@@ -55,7 +63,7 @@ impl HttpConnector for Connector {
             options: options.clone(),
             usual: ReqwestConnector::default().connect(options)?,
             for_uploads: OnceLock::new(),
-            doublings: AtomicU32::new(0),
+            time_outs: Mutex::default(),
         }))
     }
 }
@@ -67,7 +75,8 @@ struct Transport {
     usual: HttpClient,
     /// Without the time-out for a reply, which would count the time of the upload.
     for_uploads: OnceLock<HttpClient>,
-    doublings: AtomicU32,
+    /// By the paths of uploads that have not arrived yet.
+    time_outs: Mutex<HashMap<String, u32>>,
 }
 
 impl HttpService for Transport {
@@ -137,11 +146,11 @@ impl Transport {
     /// Progress cannot be watched, because the buffers of the system take a whole part at once. The system itself ends a
     /// connection whose data are not acknowledged.
     fn time_for(&self, request: &HttpRequest) -> Option<Duration> {
-        let seconds = (request.body().content_length() / SLOWEST) as u64;
+        let bytes = request.body().content_length();
         let for_reply = self.options.get_config_value(&ClientConfigKey::ReadTimeout);
-        let for_reply = humantime::parse_duration(&for_reply.filter(|_| seconds > 0)?).ok()?;
-        let doublings = self.doublings.load(Ordering::Relaxed).min(MOST_DOUBLINGS);
-        Some(for_reply.saturating_add(Duration::from_secs(seconds << doublings)))
+        let for_reply = humantime::parse_duration(&for_reply.filter(|_| bytes >= SLOWEST)?).ok()?;
+        let time_outs = self.time_outs.lock().get(request.uri().path()).copied();
+        Some(upload_time(bytes, for_reply, time_outs.unwrap_or(0)))
     }
 
     async fn upload(
@@ -158,19 +167,32 @@ impl Transport {
                 self.for_uploads.get_or_init(|| client)
             }
         };
+        let path = request.uri().path().to_owned();
         let exchange = async {
             let (head, body) = client.execute(request).await?.into_parts();
             let body = body.bytes().await?;
+            self.time_outs.lock().remove(&path);
             Ok::<_, HttpError>(HttpResponse::from_parts(head, body.into()))
         };
         let outcome = tokio::time::timeout(limit, exchange).await;
         outcome.unwrap_or_else(|_| {
-            self.doublings.fetch_add(1, Ordering::Relaxed);
+            *self.time_outs.lock().entry(path).or_default() += 1;
             let limit = humantime::format_duration(limit);
             let why = format!("the upload timed out after {limit}");
             Err(HttpError::new_boxed(HttpErrorKind::Timeout, why.into()))
         })
     }
+}
+
+fn upload_time(bytes: usize, for_reply: Duration, time_outs: u32) -> Duration {
+    let at_slowest = for_reply.saturating_add(Duration::from_secs((bytes / SLOWEST) as u64));
+    let stall = if for_reply > READ_TIMEOUT {
+        for_reply
+    } else {
+        STALL
+    };
+    let first = at_slowest.min(stall.saturating_mul(bytes.div_ceil(USUAL_PART) as u32));
+    first.saturating_mul(1 << time_outs.min(MOST_DOUBLINGS))
 }
 
 /// MinIO closes the connection after a condition that does not hold, and does not say so. The next request would fail.
@@ -205,5 +227,23 @@ impl Lock {
         let until = RETENTIONS.iter().find_map(|name| text(headers, name))?;
         let of_azure = || Some(jiff::fmt::rfc2822::parse(until).ok()?.timestamp());
         until.parse().ok().or_else(of_azure).map(Lock)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stalled_part_is_noticed_in_a_minute_unless_the_user_allows_more() {
+        for (mebibytes, for_reply, time_outs, seconds) in [
+            (4, 90, 0, 60),
+            (4, 90, 2, 240),
+            (80, 90, 0, 600),
+            (4, 300, 0, 300),
+        ] {
+            let time = upload_time(mebibytes << 20, Duration::from_secs(for_reply), time_outs);
+            assert_eq!(time.as_secs(), seconds);
+        }
     }
 }
