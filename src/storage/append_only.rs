@@ -142,6 +142,10 @@ impl Storage for AppendAware {
         self.read_present(key, |key| self.inner.read(key))
     }
 
+    fn keep_downloads(&self, file: std::fs::File) {
+        self.inner.keep_downloads(file);
+    }
+
     fn read_whole(&self, key: &str, limit: u64) -> Result<Vec<u8>> {
         self.read_present(key, |key| self.inner.read_whole(key, limit))
     }

@@ -90,6 +90,11 @@ pub trait Storage: Send + Sync {
     /// Opens an object for reading.
     fn read(&self, key: &str) -> Result<Box<dyn Handle>>;
 
+    /// Lets a storage that downloads keep what its handles read in this empty file, as far as there is room.
+    fn keep_downloads(&self, file: std::fs::File) {
+        drop(file);
+    }
+
     /// Reads a whole object. One that is longer than `limit` bytes is an error of kind `Difference`.
     fn read_whole(&self, key: &str, limit: u64) -> Result<Vec<u8>> {
         let object = self.read(key)?;

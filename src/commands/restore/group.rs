@@ -10,6 +10,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
 use crate::model::{CollectionName, Definition, Renames};
+use crate::storage::is_remote;
 use crate::weaviate::{with_names, with_tenants, without_references};
 
 /// The opened archives, before any request to the server.
@@ -29,6 +30,13 @@ impl Group {
                 Some(archive) => archive.clone(),
                 None => Archive::open_with(&request.archive, &policy, &request.told())?,
             };
+            // The check, the objects, the references and --verify each read the archive. Without room they download it.
+            if is_remote(&request.archive)
+                && !session.is_dry_run
+                && let Ok(file) = session.state.scratch_file()
+            {
+                archive.place().0.keep_downloads(file);
+            }
             let name = request.name_for(&archive);
             pairs.push((archive.header().collection.clone(), name.clone()));
             archives.push((archive, name));

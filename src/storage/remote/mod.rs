@@ -7,6 +7,7 @@ pub(super) mod address;
 mod client;
 mod conditions;
 mod download;
+mod kept;
 mod listing;
 pub(super) mod meaning;
 mod profile;
@@ -20,18 +21,21 @@ mod transport;
 use std::collections::HashSet;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use jiff::Timestamp;
 use object_store::path::Path;
-use object_store::{GetOptions, GetResult, ObjectStore, ObjectStoreExt as _, PutPayload};
+use object_store::{
+    GetOptions, GetResult, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload,
+};
 
 use self::address::Address;
 use self::client::Client;
 use self::download::Wanted;
+use self::kept::Kept;
 use self::meaning::{Action, found};
 use self::reply::Reply;
 use self::requests::Requests;
@@ -61,6 +65,7 @@ pub(super) struct Remote {
     has_conditions: Arc<Mutex<Option<bool>>>,
     /// See [`Storage::impatient`].
     is_impatient: bool,
+    kept: Arc<OnceLock<Kept>>,
 }
 
 impl Remote {
@@ -71,6 +76,7 @@ impl Remote {
             written: Arc::default(),
             has_conditions: Arc::default(),
             is_impatient: false,
+            kept: Arc::default(),
         })
     }
 
@@ -143,15 +149,10 @@ impl Remote {
         })
     }
 
-    fn size(&self, key: &str) -> Result<u64> {
+    fn about(&self, key: &str) -> Result<ObjectMeta> {
         self.look(key, |store, location| async move {
-            head(&*store, &location).await.map(|about| about.meta.size)
+            head(&*store, &location).await.map(|about| about.meta)
         })
-    }
-
-    fn range(&self, key: &str, from: u64, to: u64) -> Result<Bytes> {
-        self.download(key, Some(from..to), u64::MAX)
-            .map(Bytes::from)
     }
 
     /// Bytes of one version of an object that is at most `limit` long. After a broken connection, the download continues
@@ -299,12 +300,23 @@ impl Storage for Remote {
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
+        let about = self.about(key)?;
         Ok(Box::new(RemoteObject {
-            length: self.size(key)?,
+            length: about.size,
+            version: format!(
+                "{} {} {}",
+                about.size,
+                about.last_modified,
+                about.e_tag.unwrap_or_default()
+            ),
             remote: self.clone(),
             key: key.to_owned(),
             window: Mutex::default(),
         }))
+    }
+
+    fn keep_downloads(&self, file: std::fs::File) {
+        self.kept.get_or_init(|| Kept::new(file));
     }
 
     /// Does not ask for the length first, because a small object may be replaced at any time.
@@ -313,7 +325,7 @@ impl Storage for Remote {
     }
 
     fn exists(&self, key: &str) -> Result<bool> {
-        Ok(found(self.size(key))?.is_some() || self.is_folder(key)?)
+        Ok(found(self.about(key))?.is_some() || self.is_folder(key)?)
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
@@ -410,8 +422,31 @@ struct RemoteObject {
     remote: Remote,
     key: String,
     length: u64,
+    /// Differs after the object was replaced.
+    version: String,
     /// The bytes that were read last, and their offset.
     window: Mutex<(u64, Bytes)>,
+}
+
+impl RemoteObject {
+    fn range(&self, from: u64, to: u64) -> Result<Bytes> {
+        // Hidden files, such as leases, change at any time.
+        let kept = self
+            .remote
+            .kept
+            .get()
+            .filter(|_| !self.key.starts_with('.'));
+        let name = format!("{from} {to} {} {}", self.version, self.key);
+        let name = blake3::hash(name.as_bytes());
+        if let Some(bytes) = kept.and_then(|kept| kept.get(&name)) {
+            return Ok(bytes);
+        }
+        let bytes = self.remote.download(&self.key, Some(from..to), u64::MAX)?;
+        if let Some(kept) = kept {
+            kept.put(name, &bytes);
+        }
+        Ok(bytes.into())
+    }
 }
 
 impl Handle for RemoteObject {
@@ -425,7 +460,7 @@ impl Handle for RemoteObject {
         if buffer.is_empty() {
             return Ok(());
         }
-        let bytes = self.remote.range(&self.key, offset, end)?;
+        let bytes = self.range(offset, end)?;
         match bytes.len() == buffer.len() {
             true => buffer.copy_from_slice(&bytes),
             false => {
@@ -447,7 +482,7 @@ impl Handle for RemoteObject {
                 return Ok(0);
             }
             let to = offset + WINDOW.max(buffer.len() as u64);
-            let bytes = self.remote.range(&self.key, offset, to);
+            let bytes = self.range(offset, to);
             *window = (offset, bytes.map_err(std::io::Error::other)?);
         }
         let rest = window.1.slice((offset - window.0) as usize..);

@@ -1,4 +1,4 @@
-//! A link to an object store that never carries a whole file.
+//! Downloads from an object store.
 
 use support::object_store::ObjectStore;
 use support::program::{World, start};
@@ -28,4 +28,24 @@ fn a_download_continues_at_its_offset() {
     );
     world.assert_equal("Wide", "Copy");
     assert!(relay.connections() > 2);
+}
+
+#[test]
+fn a_verified_restore_downloads_each_part_once() {
+    let (world, store) = (World::with(30), ObjectStore::start());
+    let run = |words: &str| {
+        let mut command = world.command(words);
+        command.envs(store.environment());
+        start(command).wait().with(0)
+    };
+    let archive = run("col backup Article -o s3://backups --batch-size 10").path();
+    store.requests();
+    run(&format!(
+        "col restore {} --name Copy --verify",
+        archive.display()
+    ));
+    world.assert_equal("Article", "Copy");
+    let mut downloads = store.requests();
+    downloads.retain(|(method, path)| method == "GET" && path.contains("/part-"));
+    assert_eq!(downloads.len(), 3, "{downloads:?}");
 }

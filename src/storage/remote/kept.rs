@@ -1,0 +1,119 @@
+//! Keeps downloads in a local file, as they are stored, for a reader that needs them again.
+//!
+//! Nothing depends on the file: what cannot be written to it, or read from it undamaged, is downloaded again.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+
+use bytes::Bytes;
+
+use crate::sync::Mutex;
+
+/// This much is kept even in memory or on a rather full disk, if it is a small share of the free space.
+const LITTLE: u64 = 16 << 20;
+
+pub(super) struct Kept {
+    file: File,
+    contents: Mutex<Contents>,
+}
+
+#[derive(Default)]
+struct Contents {
+    /// By the hashes of their names.
+    places: HashMap<blake3::Hash, Place>,
+    length: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Place {
+    offset: u64,
+    length: usize,
+    hash: blake3::Hash,
+}
+
+impl Kept {
+    pub fn new(file: File) -> Self {
+        Kept {
+            file,
+            contents: Mutex::default(),
+        }
+    }
+
+    pub fn get(&self, name: &blake3::Hash) -> Option<Bytes> {
+        let mut contents = self.contents.lock();
+        // Others have filled the disk since.
+        if contents.length > LITTLE && self.room() <= LITTLE {
+            *contents = Contents::default();
+            self.file.set_len(0).ok()?;
+        }
+        let place = *contents.places.get(name)?;
+        drop(contents);
+        let mut bytes = vec![0; place.length];
+        self.file.read_exact_at(&mut bytes, place.offset).ok()?;
+        (blake3::hash(&bytes) == place.hash).then(|| bytes.into())
+    }
+
+    pub fn put(&self, name: blake3::Hash, bytes: &[u8]) {
+        let mut contents = self.contents.lock();
+        let (offset, length) = (contents.length, bytes.len());
+        let end = offset + length as u64;
+        if end <= self.room() && self.file.write_all_at(bytes, offset).is_ok() {
+            let hash = blake3::hash(bytes);
+            contents.places.insert(
+                name,
+                Place {
+                    offset,
+                    length,
+                    hash,
+                },
+            );
+            contents.length = end;
+        }
+    }
+
+    /// The maximum length of the file now.
+    fn room(&self) -> u64 {
+        let Ok(disk) = rustix::fs::fstatvfs(&self.file) else {
+            return 0;
+        };
+        let [free, total] =
+            [disk.f_bavail, disk.f_blocks].map(|it| it.saturating_mul(disk.f_frsize));
+        let room = room_on_disk(free, total);
+        if is_in_memory(&self.file) {
+            room.min(LITTLE)
+        } else {
+            room
+        }
+    }
+}
+
+/// The server may use the same disk. It needs space for the objects, and becomes read-only when a tenth is left.
+fn room_on_disk(free: u64, total: u64) -> u64 {
+    (free.saturating_sub(total / 5) / 4).max(LITTLE.min(free / 64))
+}
+
+/// True on Linux's tmpfs, whose files count for the memory limit of a container.
+fn is_in_memory(file: &File) -> bool {
+    rustix::fs::fstatfs(file).is_ok_and(|it| it.f_type == 0x0102_1994)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_bytes_are_not_returned() {
+        let (kept, name) = (Kept::new(tempfile::tempfile().unwrap()), blake3::hash(b"a"));
+        kept.put(name, b"part");
+        assert_eq!(kept.get(&name).unwrap(), &b"part"[..]);
+        kept.file.write_all_at(b"c", 0).unwrap();
+        assert_eq!(kept.get(&name), None);
+    }
+
+    #[test]
+    fn the_last_fifth_of_a_disk_is_left_to_others() {
+        let rooms = [60, 20, 0].map(|free| room_on_disk(free << 30, 100 << 30));
+        assert_eq!(rooms, [10 << 30, LITTLE, 0]);
+    }
+}
