@@ -1,7 +1,8 @@
-//! Asks for compressed replies while the link is the limit.
+//! Compresses requests and replies while the link is the limit.
 //!
 //! The server encodes a whole message before it sends the first byte, so the speed of a reply's body is that of the link.
 //! It compresses a reply if the request names an encoding, even if the request itself is not compressed (1.27 to 1.40).
+//! The speed of a request shows in how long flow control holds it back, which does not include the work of the server.
 
 use std::io::Read as _;
 use std::sync::Arc;
@@ -9,8 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flate2::bufread::GzDecoder;
-use tonic::Status;
+use flate2::Compression;
+use flate2::bufread::{GzDecoder, GzEncoder};
+use tonic::{Code, Status};
 
 use crate::pipe::Buffers;
 
@@ -20,21 +22,71 @@ pub(super) const ENCODING: &str = "grpc-encoding";
 const SLOW_BYTES_PER_SECOND: f64 = 1_500_000.0;
 /// Smaller replies say nothing about the speed.
 const TELLING_BYTES: usize = 32 << 10;
+/// A request that is held back for a shorter time may only have waited for a processor.
+const TELLING_TIME: Duration = Duration::from_millis(400);
+/// The fastest level makes vectors larger.
+const LEVEL: Compression = Compression::new(3);
 
-/// Whether the last large reply was slow. Clones share it.
+/// What is known about the link. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Link(Arc<AtomicBool>);
+pub(super) struct Link(Arc<Known>);
+
+#[derive(Default)]
+struct Known {
+    has_slow_replies: AtomicBool,
+    has_slow_requests: AtomicBool,
+    refuses_gzip: AtomicBool,
+}
+
+fn is_slow(bytes: usize, took: Duration) -> bool {
+    (bytes as f64) < took.as_secs_f64() * SLOW_BYTES_PER_SECOND
+}
 
 impl Link {
-    pub fn is_slow(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+    fn calls_for_gzip(&self, is_slow: &AtomicBool) -> bool {
+        is_slow.load(Ordering::Relaxed) && !self.0.refuses_gzip.load(Ordering::Relaxed)
     }
 
-    pub fn carried(&self, bytes: usize, took: Duration) {
+    pub fn wants_packed_replies(&self) -> bool {
+        self.calls_for_gzip(&self.0.has_slow_replies)
+    }
+
+    /// Records the body of a reply.
+    pub fn received(&self, bytes: usize, took: Duration) {
         if bytes >= TELLING_BYTES {
-            let is_slow = (bytes as f64) < took.as_secs_f64() * SLOW_BYTES_PER_SECOND;
-            self.0.store(is_slow, Ordering::Relaxed);
+            self.0
+                .has_slow_replies
+                .store(is_slow(bytes, took), Ordering::Relaxed);
         }
+    }
+
+    /// Records a request. Buffers may take one at once, so only a quick answer proves a fast link.
+    pub fn sent(&self, bytes: usize, held_back: Duration, answered: Option<Duration>) {
+        if held_back >= TELLING_TIME && is_slow(bytes, held_back) {
+            self.0.has_slow_requests.store(true, Ordering::Relaxed);
+        } else if bytes >= TELLING_BYTES && answered.is_some_and(|took| !is_slow(bytes, took)) {
+            self.0.has_slow_requests.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// The compressed request, if that saves time.
+    pub fn pack(&self, message: &[u8]) -> Option<Bytes> {
+        if message.len() < TELLING_BYTES / 4 || !self.calls_for_gzip(&self.0.has_slow_requests) {
+            return None;
+        }
+        let mut packed = Vec::new();
+        GzEncoder::new(message, LEVEL)
+            .read_to_end(&mut packed)
+            .ok()?;
+        (packed.len() < message.len()).then(|| packed.into())
+    }
+
+    /// True if this status refuses compression, which is then not used any more.
+    pub fn learns_refusal(&self, status: &Status) -> bool {
+        let is_refusal = matches!(status.code(), Code::Unimplemented | Code::Internal)
+            && status.message().contains("compress");
+        self.0.refuses_gzip.fetch_or(is_refusal, Ordering::Relaxed);
+        is_refusal
     }
 }
 

@@ -41,12 +41,24 @@ pub(super) struct Call {
 impl Call {
     /// Sends a message and returns the message of the reply.
     pub async fn make(&self, message: Bytes) -> Result<Bytes, Status> {
+        let packed = self.link.pack(&message);
+        if packed.is_some() || self.link.wants_packed_replies() {
+            let body = packed.map_or_else(|| framed(message.clone(), false), |it| framed(it, true));
+            match self.exchange(body, true).await {
+                Err(status) if self.link.learns_refusal(&status) => {}
+                answer => return answer,
+            }
+        }
+        self.exchange(framed(message, false), false).await
+    }
+
+    async fn exchange(&self, body: [Bytes; 2], with_gzip: bool) -> Result<Bytes, Status> {
         let mut request = self
             .http
             .post(&self.url)
             .header(CONTENT_TYPE, "application/grpc")
             .header(TE, "trailers");
-        if self.link.is_slow() {
+        if with_gzip {
             request = request
                 .header(ENCODING, "gzip")
                 .header("grpc-accept-encoding", "gzip");
@@ -59,11 +71,12 @@ impl Call {
             request = request.header(AUTHORIZATION, value);
         }
         let mut transfer = Transfer::new(self.patience);
-        let response = transfer
-            .send(request, &framed(message))
-            .await
-            .map_err(lost)?;
-        let (head, mut body) = response.into_parts();
+        let began = Instant::now();
+        let response = transfer.send(request, &body).await;
+        let answered = response.is_ok().then(|| began.elapsed());
+        self.link
+            .sent(body[1].len(), transfer.upload_time, answered);
+        let (head, mut body) = response.map_err(lost)?.into_parts();
         // A refusal has no message; its status is in the headers.
         if let Some(refusal) = status_in(&head.headers).filter(|status| status.code() != Code::Ok) {
             return Err(refusal);
@@ -82,7 +95,7 @@ impl Call {
             }
         }
         let arrived = reply.message.as_ref().map_or(0, |(bytes, _)| bytes.len());
-        self.link.carried(arrived, began.elapsed());
+        self.link.received(arrived, began.elapsed());
         match status_in(&trailers) {
             Some(status) if status.code() == Code::Ok => reply.message(),
             Some(refusal) => Err(refusal),
@@ -91,9 +104,9 @@ impl Call {
     }
 }
 
-fn framed(message: Bytes) -> [Bytes; 2] {
+fn framed(message: Bytes, is_packed: bool) -> [Bytes; 2] {
     let mut prefix = BytesMut::with_capacity(PREFIX);
-    prefix.put_u8(0);
+    prefix.put_u8(is_packed.into());
     prefix.put_u32(message.len() as u32);
     [prefix.freeze(), message]
 }
@@ -302,7 +315,7 @@ mod tests {
     #[test]
     fn a_message_is_sent_after_its_prefix() {
         for length in [0, 7, 70_000] {
-            let sent = framed(vec![7; length].into()).concat();
+            let sent = framed(vec![7; length].into(), false).concat();
             assert_eq!(sent[0], 0);
             assert_eq!(sent[1..5], (length as u32).to_be_bytes());
             assert_eq!(sent[5..], vec![7; length]);

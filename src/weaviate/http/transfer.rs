@@ -40,12 +40,18 @@ pub(in crate::weaviate) struct Transfer {
     patience: Duration,
     /// The size of the request and of the reply so far.
     bytes: usize,
+    /// How long the connection needed to take the request.
+    pub upload_time: Duration,
 }
 
 impl Transfer {
     /// `patience` is the longest time in which no byte moves.
     pub fn new(patience: Duration) -> Self {
-        Transfer { patience, bytes: 0 }
+        Transfer {
+            patience,
+            bytes: 0,
+            upload_time: Duration::ZERO,
+        }
     }
 
     /// Sends a request whose body consists of `parts`, and returns when the head of the reply has arrived.
@@ -54,7 +60,8 @@ impl Transfer {
         request: RequestBuilder,
         parts: &[Bytes],
     ) -> Result<http::Response<Body>, Lost> {
-        let moved = Arc::new(Mutex::new(Instant::now()));
+        let began = Instant::now();
+        let moved = Arc::new(Mutex::new(began));
         let length: usize = parts.iter().map(Bytes::len).sum();
         self.bytes = length;
         let request = match parts {
@@ -68,7 +75,9 @@ impl Transfer {
         let mut reply = pin!(request.send());
         loop {
             let left = self.patience.saturating_sub(moved.lock().elapsed());
-            match timeout(left, &mut reply).await {
+            let outcome = timeout(left, &mut reply).await;
+            self.upload_time = *moved.lock() - began;
+            match outcome {
                 Ok(reply) => return reply.map(Into::into).map_err(|cause| self.lost(cause)),
                 Err(_) if left.is_zero() => return Err(Lost::Silent),
                 Err(_) => {}

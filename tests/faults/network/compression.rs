@@ -1,6 +1,6 @@
-//! Replies over a slow link are compressed.
+//! Requests and replies over a slow link are compressed.
 
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -55,4 +55,53 @@ async fn after_a_slow_reply_the_next_is_compressed_and_has_the_same_limit() {
     assert!(call(1).await.unwrap() == vec![0; 40_000]);
     assert!(call(1).await.unwrap() == vec![1; 40_000]);
     assert_eq!(call(110).await.unwrap_err().reaction(), Reaction::TooLarge);
+}
+
+/// Answers with the compression flag and the length of the request. Reads a large one late, and refuses compressed twos.
+async fn read_late(headers: HeaderMap, body: Body) -> Response<Body> {
+    if headers["content-length"].len() > 6 {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+    }
+    let request = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+    let mut message = Vec::new();
+    match request[..] {
+        [0, 0, 0, 0, 0] => return bytes(framed(&[8, 1]), true),
+        [0, ..] => message.extend(&request[5..]),
+        _ => {
+            flate2::read::GzDecoder::new(&request[5..])
+                .read_to_end(&mut message)
+                .unwrap();
+        }
+    }
+    if (request[0], message[0]) == (1, 2) {
+        return tonic::Status::unimplemented("no decompressor").into_http();
+    }
+    bytes(
+        framed(format!("{} {}", request[0], message.len()).as_bytes()),
+        true,
+    )
+}
+
+#[tokio::test]
+async fn after_a_slow_request_the_next_is_compressed_unless_that_is_refused() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(
+        async move { axum::serve(listener, axum::Router::new().fallback(read_late)).await },
+    );
+    let connection = Connection {
+        grpc_url: Some(url.clone()),
+        ..Connection::to(url)
+    };
+    let client = Client::new(&connection, Role::Target).unwrap();
+    client.reach_grpc(None).await.unwrap();
+    for (byte, length, flag) in [
+        (1, 3_000_000, 0),
+        (1, 20_000, 1),
+        (2, 20_000, 0),
+        (1, 20_000, 0),
+    ] {
+        let reply = client.call_raw(GrpcMethod::BatchObjects, vec![byte; length].into());
+        assert_eq!(reply.await.unwrap(), format!("{flag} {length}"));
+    }
 }
