@@ -4,12 +4,14 @@
 //! is checked.
 
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use reqwest::StatusCode;
 use serde::Deserialize;
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
+use crate::sync::erased;
 use crate::weaviate::api::calls::{Collection, ObjectRequest, PageRequest};
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::http::client::Client;
@@ -39,6 +41,37 @@ impl Client {
             self.is_confirmed.store(true, Ordering::Relaxed);
         }
         Ok(())
+    }
+
+    /// Called after `bytes` of objects were moved. If gRPC was unreachable, tries it again from time to time. It is used
+    /// only once it shows the same objects as REST; after any failure the job continues over REST.
+    pub(in crate::weaviate) async fn retry_grpc(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+        bytes: usize,
+    ) {
+        let due = self
+            .next_grpc_attempt
+            .lock()
+            .take_if(|it| it.is_due_after(bytes));
+        let (Some(attempt), Some(address)) = (due, &self.connection.grpc_url) else {
+            return;
+        };
+        let began = Instant::now();
+        let reach = erased(async {
+            let grpc = Grpc::new(&self.connection, address, attempt.limit)?;
+            self.check_grpc(&grpc).await?;
+            let shown = self.compare_first(&grpc, name, tenant).await?;
+            Ok::<_, Error>((grpc, shown))
+        });
+        match reach.await {
+            Ok((grpc, Shown::Objects)) => {
+                self.grpc.get_or_init(|| grpc);
+                self.is_confirmed.store(true, Ordering::Relaxed);
+            }
+            _ => *self.next_grpc_attempt.lock() = Some(attempt.after(began.elapsed())),
+        }
     }
 
     /// Like [`Client::confirm_grpc`], but compares more objects, and two empty collections prove nothing. True if

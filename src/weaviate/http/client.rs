@@ -27,7 +27,7 @@ use crate::weaviate::replicas::state::ReplicatedCollections;
 
 pub(in crate::weaviate) mod learnt;
 
-use learnt::{CountMethods, MissingReplicas, SharedFacts};
+use learnt::{CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub(crate) type Gate = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 pub struct Client {
     base: reqwest::Url,
     role: Role,
-    connection: Connection,
+    pub(in crate::weaviate) connection: Connection,
     reads: Mutex<reqwest::Client>,
     writes: reqwest::Client,
     /// The proxy that is used, for display.
@@ -76,6 +76,7 @@ pub struct Client {
     pub(in crate::weaviate) grpc: OnceLock<Grpc>,
     /// True after the first attempt to connect to gRPC, whatever its result.
     is_grpc_tried: AtomicBool,
+    pub(in crate::weaviate) next_grpc_attempt: Mutex<Option<NextGrpcAttempt>>,
     pub(in crate::weaviate) is_confirmed: AtomicBool,
     /// True after a successful call: this address belongs to a Weaviate server.
     pub(super) is_met: AtomicBool,
@@ -127,6 +128,7 @@ impl Client {
             key: RenewableKey::of(connection),
             grpc: OnceLock::new(),
             is_grpc_tried: AtomicBool::new(false),
+            next_grpc_attempt: Mutex::default(),
             count_methods: CountMethods::default(),
             missing: MissingReplicas::default(),
             lists_shards_late: AtomicBool::new(false),
@@ -279,8 +281,7 @@ impl Client {
         };
         let grpc = Grpc::new(&self.connection, address, limit)?;
         let (began, mut checked) = (Instant::now(), self.check_grpc(&grpc).await);
-        // With `Auto` nobody else retries, and one lost connection would mean REST for the whole run. A port that stays
-        // silent is waited for only once.
+        // With `Auto` the caller does not retry. A port that stays silent is waited for only once.
         for _ in 0..2 {
             let is_quick = began.elapsed() < self.connection.connect_timeout / 2;
             let may_pass = |error: &Error| error.is_unavailable() && !error.is_time_out();
@@ -291,6 +292,9 @@ impl Client {
                 checked = self.check_grpc(&grpc).await;
             }
         }
+        let may_return = checked.as_ref().is_err_and(Error::is_unavailable);
+        *self.next_grpc_attempt.lock() =
+            may_return.then(|| NextGrpcAttempt::new(limit).after(began.elapsed()));
         checked?;
         // If another caller was faster, its client is equivalent.
         let _ = self.grpc.set(grpc);

@@ -52,13 +52,21 @@ pub enum ReadPlan {
 impl ReadPlan {
     /// The fastest plan that is exact for this definition and that the client supports.
     pub fn choose(client: &Client, definition: &Definition, wanted: Wanted) -> Result<Self> {
+        Self::choose_for(client.has_grpc(), definition, wanted)
+    }
+
+    pub(in crate::weaviate) fn choose_for(
+        has_grpc: bool,
+        definition: &Definition,
+        wanted: Wanted,
+    ) -> Result<Self> {
         // gRPC does not return expired objects, but REST still lists them.
         let has_ttl = definition.has_ttl()?;
         Ok(match wanted {
             Wanted::Properties => ReadPlan::PropertiesOverRest,
-            Wanted::Keys if client.has_grpc() && !has_ttl => ReadPlan::KeysOverGrpc,
+            Wanted::Keys if has_grpc && !has_ttl => ReadPlan::KeysOverGrpc,
             Wanted::Keys => ReadPlan::KeysOverRest,
-            Wanted::Everything if !client.has_grpc() => ReadPlan::Rest,
+            Wanted::Everything if !has_grpc => ReadPlan::Rest,
             Wanted::Everything if has_ttl || !definition.properties()?.iter().all(is_exact) => {
                 ReadPlan::Joined
             }

@@ -15,12 +15,12 @@ use std::sync::{Arc, MutexGuard};
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
-use crate::model::{CollectionName, Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Selection, Source};
 use crate::sync::{Mutex, erased};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan};
+use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
 
 /// The objects of one collection.
@@ -30,6 +30,8 @@ pub struct CollectionSource {
     /// Sorted; a single [`Tenant::NONE`] for a collection without tenants.
     tenants: Vec<Tenant>,
     plan: ReadPlan,
+    /// The plan of pages once gRPC, which was unreachable, works.
+    later_plan: Option<ReadPlan>,
     /// The number of objects in tenants that were counted a moment ago.
     counted: HashMap<Tenant, u64>,
     /// The sum of all these counts.
@@ -69,6 +71,7 @@ impl CollectionSource {
             name,
             tenants,
             plan,
+            later_plan: None,
             counted: HashMap::new(),
             total: 0,
             selection: Arc::default(),
@@ -86,6 +89,14 @@ impl CollectionSource {
         self.counted = counts.into_iter().collect();
         self.total = self.counted.values().sum();
         self.counted.remove(&Tenant::NONE);
+        self
+    }
+
+    /// Changes from REST to gRPC if that was unreachable and returns.
+    pub(crate) fn awaiting_grpc(mut self, definition: &Definition) -> Self {
+        if self.plan == ReadPlan::Rest && !self.client.reaches_grpc() {
+            self.later_plan = ReadPlan::choose_for(true, definition, Wanted::Everything).ok();
+        }
         self
     }
 
@@ -178,7 +189,10 @@ impl CollectionSource {
         erased(async move {
             let plan = match purpose {
                 Purpose::Probe(plan) => plan,
-                Purpose::Page(_) => self.plan,
+                Purpose::Page(_) => self
+                    .later_plan
+                    .filter(|_| self.client.has_grpc())
+                    .unwrap_or(self.plan),
             };
             loop {
                 let request = PageRequest {
@@ -478,6 +492,11 @@ impl Source for CollectionSource {
         let budget = Budget { objects, ..budget };
         let page = self.page_after(from, until, budget, &mut read_ahead).await;
         if let Ok(page) = &page {
+            if let (Some(_), Some(key)) = (self.later_plan, page.keys.last()) {
+                self.client
+                    .retry_grpc(&self.name, &key.tenant, page.bytes)
+                    .await;
+            }
             self.count_listed(page)?;
             read_ahead.saw(page);
         }

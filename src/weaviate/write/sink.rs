@@ -454,6 +454,12 @@ impl Sink for CollectionSink {
             self.identity.wrote(batch.accepted()).await?;
         }
         Box::pin(self.mend_the_rest(batch)).await?;
+        if batch.request.language() == Language::Rest && batch.request.len() > 0 {
+            let bytes = batch.request.bytes_of(0..batch.request.len());
+            self.client
+                .retry_grpc(&self.name, &batch.request.key(0).tenant, bytes)
+                .await;
+        }
         Ok(applied(batch, self.counts_tenants))
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// What the clients of one command share about their server.
 #[derive(Default)]
@@ -39,4 +39,46 @@ impl CountMethods {
 pub(in crate::weaviate) struct MissingReplicas {
     pub lacking: OnceLock<String>,
     pub is_reported: AtomicBool,
+}
+
+/// When gRPC is tried again after it was unreachable. The cost of the attempts stays a small share of the job.
+#[derive(Clone, Copy)]
+pub(in crate::weaviate) struct NextGrpcAttempt {
+    /// The maximum message size that the server reported.
+    pub limit: Option<u64>,
+    /// The bytes of objects over REST so far, and their number at the next attempt.
+    moved: usize,
+    due: usize,
+    not_before: Instant,
+}
+
+impl NextGrpcAttempt {
+    const FEWEST_BYTES: usize = 512 << 10;
+    const MOST_BYTES: usize = 64 << 20;
+
+    pub fn new(limit: Option<u64>) -> Self {
+        NextGrpcAttempt {
+            limit,
+            moved: 0,
+            due: 0,
+            not_before: Instant::now(),
+        }
+    }
+
+    /// After a failed attempt. One at a silent port takes long, and is followed by a much longer pause.
+    pub fn after(self, took: Duration) -> Self {
+        NextGrpcAttempt {
+            due: self
+                .moved
+                .saturating_add(self.moved.clamp(Self::FEWEST_BYTES, Self::MOST_BYTES)),
+            not_before: Instant::now() + took.saturating_sub(Duration::from_secs(4)) * 20,
+            ..self
+        }
+    }
+
+    /// Counts bytes that went over REST.
+    pub fn is_due_after(&mut self, bytes: usize) -> bool {
+        self.moved = self.moved.saturating_add(bytes);
+        self.moved >= self.due && Instant::now() >= self.not_before
+    }
 }
