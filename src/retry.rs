@@ -5,6 +5,10 @@
 //! retried. `backoff` is used only as a sequence of delays, because its own retry loop has no time limit and cannot
 //! be seeded.
 
+mod suspend;
+
+pub(crate) use suspend::watch_for_suspends;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -186,6 +190,7 @@ impl Tries<'_> {
             return Err(interrupted(error));
         }
         let stuck_since = self.policy.progress.last().max(self.began);
+        let stuck_since = stuck_since.max(suspend::awake_since().unwrap_or(stuck_since));
         let left = match self.policy.patience {
             Some(patience) => patience.saturating_sub(stuck_since.elapsed()),
             None => Duration::MAX,

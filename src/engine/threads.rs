@@ -3,6 +3,7 @@
 use tokio::runtime::{Builder, Runtime};
 
 use crate::error::{IoContext, Result};
+use crate::retry::watch_for_suspends;
 
 /// The niceness of these threads. If the server runs on the same machine, its next page matters more than encoding
 /// the last one.
@@ -10,7 +11,7 @@ use crate::error::{IoContext, Result};
 const NICE: i32 = 5;
 
 /// Threads that a run starts in addition to those of the runtime: committer, journal, lease, connections, DNS
-/// lookups, metrics, progress.
+/// lookups, metrics, progress, clock.
 const OTHER_THREADS: usize = 14;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -58,12 +59,14 @@ pub fn threads() -> Result<Runtime> {
     check_room(cores + 1 + OTHER_THREADS, |work| {
         std::thread::Builder::new().spawn(work)
     })?;
+    let starting = || "cannot start the threads of the program".to_owned();
+    watch_for_suspends().doing(starting)?;
     Builder::new_multi_thread()
         .worker_threads(cores + 1)
         .on_thread_start(lower_priority)
         .enable_all()
         .build()
-        .doing(|| "cannot start the threads of the program".to_owned())
+        .doing(starting)
 }
 
 /// Only Linux has a priority for each thread; elsewhere it belongs to the whole process.

@@ -24,6 +24,7 @@ mod refused;
 mod relay;
 mod size_limit;
 mod slow;
+mod suspend;
 mod sweep;
 mod transient;
 mod tunnel;
