@@ -19,6 +19,7 @@ use crate::pipe::{Sink, Source};
 /// A source and a sink.
 pub struct Ends {
     pair: Box<dyn Pair>,
+    is_far: bool,
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
 }
@@ -28,6 +29,7 @@ impl Ends {
     pub fn new<S: Source, K: Sink>(source: S, sink: K) -> Self {
         Ends {
             pair: Box::new((Arc::new(source), Arc::new(sink))),
+            is_far: false,
             expected: None,
             lanes: None,
         }
@@ -45,6 +47,11 @@ impl Ends {
     /// Sets the lanes of a new pass, in the place of those of the source.
     pub(crate) fn with_lanes(self, lanes: Option<Vec<(Member, Bounds)>>) -> Self {
         Ends { lanes, ..self }
+    }
+
+    /// Says whether the sink is far away. It then needs more batches in flight.
+    pub(crate) fn across(self, is_far: bool) -> Self {
+        Ends { is_far, ..self }
     }
 
     pub(super) fn expected(&self) -> Option<u64> {
@@ -68,7 +75,7 @@ impl Ends {
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
     ) -> BoxFuture<'a, Result<()>> {
-        self.pair.walk(context, committer, ids, job)
+        self.pair.walk(context, committer, ids, job, self.is_far)
     }
 }
 
@@ -81,6 +88,7 @@ trait Pair: Send + Sync {
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
+        is_far: bool,
     ) -> BoxFuture<'a, Result<()>>;
 }
 
@@ -99,9 +107,10 @@ impl<S: Source, K: Sink> Pair for (Arc<S>, Arc<K>) {
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
+        is_far: bool,
     ) -> BoxFuture<'a, Result<()>> {
         let ends = (self.0.clone(), self.1.clone());
-        let shared = Shared::new(ends, context, committer, ids, job);
+        let shared = Shared::new(ends, context, committer, ids, job, is_far);
         Box::pin(walk_all(Arc::new(shared)))
     }
 }

@@ -79,9 +79,20 @@ impl<S: Source, K: Sink> Shared<S, K> {
         committer: &Committer,
         ids: &Arc<KeptIds>,
         job: &Job,
+        is_far: bool,
     ) -> Self {
         let total = job.expected;
         let workers = workers::<K>(context, total);
+        let size = first_page_size::<S, K>(&context.tuning, workers, total);
+        // Half of the lanes of a far sink wait for the link. Their pages keep their size, or no more would be in flight.
+        let may_double = workers > 1
+            && context.tuning.workers.is_none()
+            && !page_size::is_limited_by_memory(&context.tuning);
+        let workers = if is_far && may_double {
+            2 * workers
+        } else {
+            workers
+        };
         if page_size::is_limited_by_memory(&context.tuning) {
             context.reporter.event(&Event::Warning(
                 "using smaller pages to stay within --max-memory; this is slower",
@@ -93,7 +104,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
             committer: committer.clone(),
             ids: ids.clone(),
             rate_limiter: RateLimiter::new(&context.tuning),
-            size: Mutex::new(first_page_size::<S, K>(&context.tuning, workers, total)),
+            size: Mutex::new(size),
             halt: context.stop.token().child_token(),
             context: context.clone(),
             workers: AtomicUsize::new(workers),

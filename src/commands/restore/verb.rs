@@ -353,6 +353,7 @@ impl Verb for Restore<'_> {
             expected += objects;
         }
         let ends = Ends::new(Group::of(sources), Group::of(sinks));
+        let ends = ends.across(self.members.iter().any(|it| it.target.client.is_far()));
         Ok(ends.expecting(Some(expected)).with_lanes(of_shares))
     }
 

@@ -14,8 +14,8 @@ use crate::error::Result;
 use crate::sync::Mutex;
 use crate::weaviate::http::connection::Connection;
 
-/// As many as a job has workers by default.
-const MOST_CONNECTIONS: usize = 4;
+/// As many as a job has workers by default for a far server.
+const MOST_CONNECTIONS: usize = 6;
 
 /// The target, the settings, and the current connections.
 pub(super) struct SharedConnection {

@@ -60,6 +60,9 @@ pub(in crate::weaviate) const LONGEST_PROBE: usize = 256 << 10;
 /// The maximum size of a refusal. Only its text matters, which is at the start.
 const REFUSAL_LIMIT: usize = 64 << 10;
 
+/// A server whose quickest answer takes longer than this is far away.
+const FAR: Duration = Duration::from_millis(30);
+
 /// Asked before each write. Fails with [`Kind::Locked`] if this process may not write any more.
 pub(crate) type Gate = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
@@ -93,6 +96,8 @@ pub struct Client {
     /// The server's time in its first reply.
     first_reply: OnceLock<SystemTime>,
     created: Instant,
+    /// True after an answer that only a near server gives so quickly.
+    is_near: AtomicBool,
     pub(in crate::weaviate) shared: Arc<SharedFacts>,
     /// False at the start and after each transient failure.
     pub(in crate::weaviate) is_known_ready: AtomicBool,
@@ -138,6 +143,7 @@ impl Client {
             version: Mutex::default(),
             first_reply: OnceLock::new(),
             created: Instant::now(),
+            is_near: AtomicBool::new(false),
             shared: Arc::default(),
             is_confirmed: AtomicBool::new(false),
             is_met: AtomicBool::new(false),
@@ -221,6 +227,11 @@ impl Client {
         *self.reads.lock() = self.connection.http()?;
         self.grpc.get().inspect(|grpc| grpc.reconnect());
         Ok(())
+    }
+
+    /// True if every answer so far has shown a long round trip.
+    pub(crate) fn is_far(&self) -> bool {
+        self.is_met.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
     }
 
     /// The time since the client was created.
@@ -426,8 +437,11 @@ impl Client {
         let mut transfer = Transfer::new(silence);
         // On the heap, because every call of the server has this future within its own.
         Box::pin(async move {
+            let began = Instant::now();
             let response = transfer.send(request, body.as_slice()).await;
             let response = response.map_err(|why| self.lost(why))?;
+            self.is_near
+                .fetch_or(began.elapsed() < FAR, Ordering::Relaxed);
             self.read(transfer, response, longest).await
         })
         .await

@@ -13,6 +13,12 @@ use crate::weaviate::read::source::{CollectionSource, range};
 /// A lane is split only if at least this number of pages is left.
 const PAGES_WORTH_A_SPLIT: u128 = 4;
 
+/// True if `count` ids within `span` are about as dense as `total` random ids would be.
+fn is_spread_evenly(span: u128, count: usize, total: u64) -> bool {
+    let expected = span as f64 / u128::MAX as f64 * total as f64;
+    (0.5..2.0).contains(&(expected / count as f64))
+}
+
 impl CollectionSource {
     /// A position beyond `page` at which the lane can be split.
     pub(super) async fn split_point_beyond(
@@ -43,9 +49,18 @@ impl CollectionSource {
         } else {
             ObjectId::NIL
         };
-        let split_point = self
-            .split_point_by_galloping(&last.tenant, first, last.id, same_tenant, until)
-            .await?;
+        let page_span = last.id.to_u128() - first.to_u128();
+        let split_point = if self.client.is_far()
+            && self.tenants.len() == 1
+            && is_spread_evenly(page_span, same_tenant, self.total)
+        {
+            // The search would stop the lane for ten round trips.
+            let half = until.to_u128().saturating_sub(last.id.to_u128()) / 2;
+            (half > page_span).then(|| ObjectId::from_u128(last.id.to_u128() + half))
+        } else {
+            self.split_point_by_galloping(&last.tenant, first, last.id, same_tenant, until)
+                .await?
+        };
         Ok(split_point.map(|id| {
             Cursor::After(Key {
                 tenant: last.tenant.clone(),
