@@ -44,7 +44,8 @@ USERS = {"site": ["reader"], "shop": ["reader", "writer"]}
 def commands(heading):
     """The commands in the section whose heading has these words."""
     section = next(text for text in PAGE.read_text().split("\n## ") if heading in text.splitlines()[0])
-    return [line for line in section.splitlines() if line.startswith("elysiactl ")]
+    lines = [line.removeprefix("$ ").split("  # ")[0] for line in section.splitlines()]
+    return [line for line in lines if line.startswith("elysiactl ")]
 
 
 def id_of(name, number):

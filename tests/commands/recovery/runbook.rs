@@ -20,7 +20,8 @@ fn commands(heading: &str) -> Vec<String> {
     let mut sections = page.split("\n## ");
     let section = sections.find(|it| it.lines().next().unwrap().contains(heading));
     let lines = section.unwrap().lines();
-    let commands = lines.filter_map(|line| line.strip_prefix("elysiactl "));
+    let commands =
+        lines.filter_map(|line| line.trim_start_matches("$ ").strip_prefix("elysiactl "));
     commands.map(|it| it.replace("my-bucket", BUCKET)).collect()
 }
 

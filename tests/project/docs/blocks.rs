@@ -1,26 +1,23 @@
 //! Runs every command block of README and docs against a sandbox, each page in one shell.
 //!
 //! A block marked `sh` must succeed. A block marked `console` shows commands after `$ ` with their real output, which
-//! is compared without numbers, ids and times. A block that cannot run here is marked `sh,ignore`, with the reason
-//! above it.
+//! is compared without numbers, ids and times. Such a command must succeed unless it ends in `# exits with N`.
+//! A block that cannot run here is marked `sh,ignore`, with the reason above it.
 
 use std::path::Path;
-use std::process::Stdio;
-
-use elysiactl::sandbox::{Settings, Store};
 
 use crate::docs::pages;
-use support::program::World;
+use crate::docs::scene::Scene;
 
 /// The maximum number of blocks that are not run, because they need another program.
-const MOST_IGNORED: usize = 8;
+const MOST_IGNORED: usize = 6;
 
-/// One command, or a whole `sh` block.
+/// One command, a whole `sh` block, or a function of `scene.sh`.
 struct Step {
     /// The line of the page where it starts.
     line: usize,
     command: String,
-    /// The output on the page; `None` for an `sh` block.
+    /// The output on the page; `None` if the page shows none.
     shown: Option<Vec<String>>,
 }
 
@@ -37,11 +34,14 @@ fn steps(text: &str) -> Vec<Step> {
                     shown: None,
                 });
             }
-            // Only a closing fence, or a block without a language, has no info.
-            if info.is_empty() && block.is_empty() {
-                continue;
-            }
             continue;
+        }
+        if let Some(function) = line.strip_prefix("<!--scene:") {
+            steps.push(Step {
+                line: at + 1,
+                command: function.replace("-->", ""),
+                shown: None,
+            });
         }
         match (block, line.strip_prefix("$ ")) {
             ("sh", _) => {
@@ -65,20 +65,10 @@ fn steps(text: &str) -> Vec<Step> {
 }
 
 /// Runs the steps in one shell and returns the output of each with its exit code.
-fn run(steps: &[Step]) -> Vec<(String, i32)> {
-    let settings = Settings::default();
-    let world = World::over(settings, Store::new());
-    world.store().fill("Article", 2_000, 64, 1);
-    let bin = world.path().join("bin");
-    std::fs::create_dir(&bin).unwrap();
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_elysiactl"), bin.join("elysiactl")).unwrap();
-    let here = |text: &str| {
-        let text = text.replace("http://localhost:8080", &world.sandbox.url());
-        text.replace("http://localhost:50051", &world.sandbox.grpc_url())
-    };
-    let mut script = "exec 2>&1\nset +m\n".to_owned();
+fn run(scene: &Scene, steps: &[Step]) -> Vec<(String, i32)> {
+    let mut script = String::new();
     for step in steps {
-        let command = here(&step.command);
+        let command = step.command.clone();
         let command = match step.shown {
             Some(_) => command,
             None => format!("set -e\n{command}\nset +e"),
@@ -90,23 +80,7 @@ fn run(steps: &[Step]) -> Vec<(String, i32)> {
              printf '\\036%s\\036' $code\n"
         ));
     }
-    std::fs::write(world.path().join("page.sh"), script).unwrap();
-    let mut shell = world.command("");
-    let path = std::env::var("PATH").unwrap_or_default();
-    let mut bash = std::process::Command::new("bash");
-    bash.arg("page.sh").current_dir(world.path()).env_clear();
-    for (name, value) in shell.get_envs() {
-        if let Some(value) = value.filter(|_| name != "ELYSIACTL_TRANSPORT") {
-            bash.env(name, value);
-        }
-    }
-    shell.env_clear();
-    bash.env("PATH", format!("{}:{path}", bin.display()));
-    let ended = bash.stdin(Stdio::null()).output().unwrap();
-    let text = String::from_utf8_lossy(&ended.stdout)
-        .replace(&world.sandbox.url(), "http://localhost:8080")
-        .replace(&world.sandbox.grpc_url(), "http://localhost:50051")
-        .replace(&world.path().display().to_string(), "/home/me");
+    let text = scene.run(&script);
     let mut parts = text.split('\u{1e}');
     let mut outputs = Vec::new();
     while let (Some(output), Some(code)) = (parts.next(), parts.next()) {
@@ -122,6 +96,10 @@ fn run(steps: &[Step]) -> Vec<(String, i32)> {
 
 /// A line without the parts that change from run to run.
 fn lasting(line: &str) -> String {
+    // The system has several words for a broken connection.
+    if line.starts_with("retry:") {
+        return "retry:".to_owned();
+    }
     let words = line.split_whitespace().map(|word| {
         // The id of a job, or a digest or the start of one.
         let is_id = |part: &str| {
@@ -161,7 +139,10 @@ fn as_shown(output: &str) -> Vec<String> {
         .trim_end()
         .lines()
         .filter(|line| !line.contains("%  "));
-    lasting.map(line).collect()
+    let mut lines: Vec<String> = lasting.map(line).collect();
+    // One broken connection may hit several requests.
+    lines.dedup_by(|one, other| one.starts_with("retry:") && other.starts_with("retry:"));
+    lines
 }
 
 fn check(page: &Path) {
@@ -170,12 +151,16 @@ fn check(page: &Path) {
     if steps.is_empty() {
         return;
     }
-    let outputs = run(&steps);
+    let outputs = run(&Scene::of(page), &steps);
     let mut written = text.lines().map(str::to_owned).collect::<Vec<_>>();
     for (step, (output, code)) in steps.iter().zip(&outputs).rev() {
         let place = format!("{}:{}: {}", page.display(), step.line, step.command);
+        let expected = step
+            .command
+            .split_once("# exits with ")
+            .map_or("0", |it| it.1);
+        assert_eq!(code.to_string(), expected, "{place}\n{output}");
         let Some(shown) = &step.shown else {
-            assert_eq!(*code, 0, "{place}\n{output}");
             continue;
         };
         let output = as_shown(output);
@@ -193,12 +178,16 @@ fn check(page: &Path) {
 
 #[test]
 fn every_command_block_runs() {
-    let pages = pages::all();
-    // The generated pages have no commands to run.
-    let pages = pages
-        .iter()
-        .filter(|page| !page.ends_with("reference/commands.md"));
-    pages.for_each(|page| check(page));
+    let mut pages = pages::all();
+    if let Ok(names) = std::env::var("ELYSIACTL_TEST_PAGE") {
+        pages.retain(|page| {
+            names
+                .split(',')
+                .any(|name| page.ends_with(format!("{name}.md")))
+        });
+    }
+    pages.retain(|page| std::panic::catch_unwind(|| check(page)).is_err());
+    assert!(pages.is_empty(), "these pages failed: {pages:#?}");
 }
 
 #[test]

@@ -1,9 +1,12 @@
 //! Checks that README and docs are correct: their command blocks run, and the generated pages are current.
 //!
 //! `UPDATE_DOCS=1 cargo test --test project docs::` writes the generated pages and updates the output of the commands.
+//! `ELYSIACTL_TEST_PAGE=nightly,README` runs only the blocks of these pages.
 
 mod blocks;
 mod commands;
 mod deploy;
+mod link;
 mod pages;
 mod recipes;
+mod scene;

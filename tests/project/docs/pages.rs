@@ -1,10 +1,13 @@
 //! The pages of README and docs.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 /// The folder of the project.
 pub fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
+    static NAMED: LazyLock<Option<String>> =
+        LazyLock::new(|| std::env::var("CARGO_MANIFEST_DIR").ok());
+    Path::new(NAMED.as_deref().unwrap_or(env!("CARGO_MANIFEST_DIR")))
 }
 
 /// README and every page of docs, sorted.
@@ -57,18 +60,36 @@ fn the_readme_is_short_and_every_page_is_in_the_summary() {
     }
 }
 
+/// The name by which a link finds a heading.
+fn anchor(line: &str) -> Option<String> {
+    let heading = line.strip_prefix('#')?.trim_start_matches('#').trim();
+    let mut anchor = heading.to_lowercase().replace(' ', "-");
+    anchor.retain(|letter| letter.is_alphanumeric() || "-_".contains(letter));
+    Some(anchor)
+}
+
 #[test]
-fn every_link_to_a_file_is_valid() {
+fn every_link_to_a_file_or_a_heading_is_valid() {
     for page in all() {
         let text = std::fs::read_to_string(&page).unwrap();
         for link in text.split("](").skip(1) {
             let target = link.split(')').next().unwrap();
-            let file = target.split('#').next().unwrap();
-            if file.is_empty() || file.contains("://") {
+            let (file, heading) = target.split_once('#').unwrap_or((target, ""));
+            if file.contains("://") {
                 continue;
             }
-            let path = page.parent().unwrap().join(file);
-            assert!(path.exists(), "{}: `{target}`", page.display());
+            let path = match file {
+                "" => page.clone(),
+                file => page.with_file_name(file),
+            };
+            let linked = std::fs::read_to_string(&path).unwrap_or_default();
+            let has_heading =
+                heading.is_empty() || linked.lines().filter_map(anchor).any(|it| it == heading);
+            assert!(
+                path.exists() && has_heading,
+                "{}: `{target}`",
+                page.display()
+            );
         }
     }
 }

@@ -1,0 +1,98 @@
+//! What the commands of a page find: two servers, a bucket, an empty home, and the functions of `scene.sh`.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use elysiactl::sandbox::{Settings, sample_id};
+use support::object_store::{BUCKET, ObjectStore};
+use support::program::World;
+
+use crate::docs::{link, pages};
+
+pub struct Scene {
+    main: World,
+    /// An empty server.
+    spare: World,
+    bucket: ObjectStore,
+    /// The gRPC address of `main`, or of a link to it.
+    grpc_url: String,
+}
+
+impl Scene {
+    pub fn of(page: &Path) -> Scene {
+        let name = page.file_stem().unwrap().to_str().unwrap();
+        let main = World::new(Settings {
+            api_key: (name == "oidc").then(|| "token".to_owned()),
+            modules: vec!["text2vec-ollama".to_owned()],
+            ..Settings::default()
+        });
+        let (store, spare) = (main.store(), World::new(Settings::default()));
+        let is_large = matches!(name, "README" | "tutorial" | "slow-link");
+        store.fill("Article", if is_large { 2_000 } else { 300 }, 64, 1);
+        let mut grpc_url = main.sandbox.grpc_url();
+        match name {
+            "go-back" | "moving-servers" => store.add_alias("Live", "Article"),
+            "searches" => store.unindex("Article", "", &[sample_id("Article", 1, 0)], None),
+            "slow-link" => grpc_url = link::slow_and_cut_once(main.sandbox.grpc_addr()),
+            "runbook" => {
+                store.enable_roles();
+                spare.store().enable_roles();
+            }
+            _ => {}
+        }
+        Scene {
+            main,
+            spare,
+            bucket: ObjectStore::start(),
+            grpc_url,
+        }
+    }
+
+    /// Each address as the pages write it, and as it is here.
+    fn addresses(&self) -> Vec<(&'static str, String)> {
+        let mut all = vec![
+            ("http://localhost:8080", self.main.sandbox.url()),
+            ("http://localhost:50051", self.grpc_url.clone()),
+            ("http://spare:8080", self.spare.sandbox.url()),
+            ("http://spare:50051", self.spare.sandbox.grpc_url()),
+            ("s3://my-bucket", format!("s3://{BUCKET}")),
+            ("/home/me", self.main.path().display().to_string()),
+        ];
+        // One port may be the start of another.
+        all.sort_by_key(|(_, here)| std::cmp::Reverse(here.len()));
+        all
+    }
+
+    /// Runs a script with bash, and returns its standard output.
+    pub fn run(&self, script: &str) -> String {
+        let (home, addresses) = (self.main.path(), self.addresses());
+        let functions = pages::root().join("tests/project/docs/scene.sh");
+        let mut script = std::fs::read_to_string(functions).unwrap() + script;
+        for (shown, here) in &addresses {
+            script = script.replace(shown, here);
+        }
+        std::fs::write(home.join("page.sh"), script).unwrap();
+        let (bin, program) = (home.join("bin"), self.main.command(""));
+        std::fs::create_dir(&bin).unwrap();
+        std::os::unix::fs::symlink(program.get_program(), bin.join("elysiactl")).unwrap();
+        let path = std::env::var("PATH").unwrap_or_default();
+        let variables = program.get_envs();
+        let ended = Command::new("bash")
+            .arg("page.sh")
+            .current_dir(home)
+            .env_clear()
+            .envs(variables.filter_map(|(name, value)| Some((name, value?))))
+            .envs(self.bucket.environment())
+            .env("BUCKET_FOLDER", self.bucket.file(""))
+            .env("WEAVIATE_GRPC_URL", &self.grpc_url)
+            .env("PATH", format!("{}:{path}", bin.display()))
+            .stdin(Stdio::null())
+            .output()
+            .unwrap();
+        let mut text = String::from_utf8_lossy(&ended.stdout).into_owned();
+        for (shown, here) in &addresses {
+            text = text.replace(here.as_str(), shown);
+        }
+        text
+    }
+}
