@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the nightly line of the README on real servers, while tenants come, sleep, wake and go.
 
-    tests/scripts/nights.py --server ./weaviate --program target/release/elysiactl --nodes 3 --nights 100 --tenants 200
+    TMPDIR=/dev/shm tests/scripts/nights.py --server ./weaviate --program target/release/elysiactl --nodes 3 --nights 100 --tenants 200
 
 Every night must exit with 0 and leave the last seven archives. Those of the last night are restored, and compared with a
 ledger of all writes. The exit code is 1 after any finding, and the folder with the logs then stays.
@@ -77,7 +77,7 @@ class Application:
         self.port, self.random, self.ledger = port, random.Random(seed), Ledger()
         self.numbers = iter(range(1, 1 << 24))
         self.tenants, self.ids, self.counts = {}, collections.defaultdict(set), collections.Counter()
-        # The tenants that were changed tonight, and those among them that were woken while the backup had them active.
+        # The tenants that were changed tonight, and those among them that were woken after the backup's last look at them.
         self.changed, self.contested = set(), set()
         self.refusals = []
         definition = {
@@ -95,7 +95,7 @@ class Application:
     def new_id(self):
         return str(uuid.UUID(int=self.random.getrandbits(128), version=4))
 
-    def put(self, tenant, ids):
+    def put(self, tenant, ids, may_fail=False):
         versions, sent = {it: next(self.numbers) for it in ids}, time.monotonic()
         objects = [
             {"class": "Shop", "tenant": tenant, "id": it, "properties": {"text": f"version {version}"}}
@@ -104,11 +104,12 @@ class Application:
         ]
         status, reply = call(self.port, "POST", "batch/objects?consistency_level=ALL", {"objects": objects})
         is_acknowledged = status == 200 and not any(it["result"].get("errors") for it in reply)
-        if not is_acknowledged and tenant not in self.contested:
+        if not is_acknowledged and not may_fail:
             self.refusals.append(f"a write to {tenant} is refused: {reply}")
         for it, version in versions.items():
             self.ledger.record((tenant, it), version, sent, is_acknowledged)
         self.ids[tenant].update(ids)
+        return is_acknowledged
 
     def set_state(self, tenant, state, method="PUT"):
         must(self.port, method, "schema/Shop/tenants", [{"name": tenant, "activityStatus": state}])
@@ -139,11 +140,26 @@ class Application:
 
     def wake(self):
         if tenant := self.some_tenant("COLD"):
-            if must(self.port, "GET", f"schema/Shop/tenants/{tenant}")["activityStatus"] == "HOT":
-                self.contested.add(tenant)
-                self.counts["contested"] += 1
+            self.counts["woken while active"] += self.is_active(tenant)
+            start = time.monotonic()
             self.set_state(tenant, "HOT")
-            self.put(tenant, [self.new_id()])
+            is_written = self.put(tenant, [self.new_id()], may_fail=True)
+            # No program sees a write between its last count and its deactivation. These two requests take about as long as
+            # ours did; a later deactivation is a finding.
+            deadline = time.monotonic() + max(0.05, 2 * (time.monotonic() - start))
+            while tenant not in self.contested:
+                is_late = time.monotonic() > deadline
+                if not self.is_active(tenant):
+                    self.contested.add(tenant)
+                elif is_late:
+                    break
+                time.sleep(0.01)
+            # A node learns of an activation later than the leader.
+            if not is_written and tenant not in self.contested:
+                self.put(tenant, [self.new_id()])
+
+    def is_active(self, tenant):
+        return must(self.port, "GET", f"schema/Shop/tenants/{tenant}")["activityStatus"] == "HOT"
 
     def write(self):
         if tenant := self.some_tenant("HOT"):
@@ -176,8 +192,7 @@ class Application:
             if state != self.tenants[name]:
                 self.set_state(name, self.tenants[name])
                 if name in self.contested:
-                    # No program can see a write that comes after its last look.
-                    self.counts["contested and deactivated"] += 1
+                    self.counts["deactivated right after its wake"] += 1
                 else:
                     yield f"tenant {name} is left {state}"
 

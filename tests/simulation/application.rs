@@ -226,17 +226,25 @@ impl Application {
         }
     }
 
-    /// `is_racing` is true if the program may have looked at it already, and is just activating it.
-    pub fn activate_a_tenant(&mut self, subject: usize, is_racing: bool) {
+    /// `is_racing` is true if the program may have looked at it already, and is just activating it. `is_counted` is
+    /// true if it has counted the tenants that it keeps active, and will do so again.
+    pub fn activate_a_tenant(&mut self, subject: usize, is_racing: bool, is_counted: bool) {
         let Some(tenant) = self.tenant_to_change(subject, Some(Activity::Cold)) else {
             return;
         };
         let collection = &mut self.collections[subject];
-        if is_racing || self.server.store().tenants(&collection.name)[&tenant] == Activity::Hot {
+        if is_racing
+            || !is_counted
+                && self.server.store().tenants(&collection.name)[&tenant] == Activity::Hot
+        {
             collection.ledger.contested_tenants.insert(tenant.clone());
         }
         self.set_activity(subject, &tenant, Activity::Hot);
+        // More objects than the other writers delete meanwhile.
+        let new = (0..4).map(|at| sample_id("Activated", self.version, at));
+        let keys = new.map(|id| (tenant.clone(), id)).collect();
         self.put(subject, vec![(tenant, ANCHOR)]);
+        self.put(subject, keys);
     }
 
     fn set_activity(&mut self, subject: usize, tenant: &str, activity: Activity) {

@@ -66,6 +66,7 @@ impl Run<'_> {
                 sites: sites.clone(),
                 pid: None,
                 subject: self.subject,
+                is_backup: self.line.starts_with("col backup"),
                 writes_every: self.writes_every,
                 repairs: self.repairs,
                 random: Rng::with_seed(self.seed),
@@ -141,6 +142,7 @@ struct Disturber {
     /// `None` once the process has ended.
     pid: Option<Pid>,
     subject: usize,
+    is_backup: bool,
     writes_every: Option<u8>,
     repairs: bool,
     random: Rng,
@@ -218,9 +220,14 @@ impl Disturber {
             Fault::ActivatedTenant => {
                 // The program looks at several tenants one by one, and then activates them together.
                 let is_racing = request.method == "PUT" || request.path.contains("/tenants/");
+                // A backup reads objects only between its two counts of an activated tenant. Any other write shows only by
+                // its time, which the server tells in seconds, and the clocks of the sites are not ours.
+                let is_read =
+                    request.path.starts_with("/v1/objects?") || request.path.ends_with("/Search");
+                let is_counted = is_read && self.is_backup && sites.setup.cluster.is_none();
                 sites
                     .application()
-                    .activate_a_tenant(self.subject, is_racing);
+                    .activate_a_tenant(self.subject, is_racing, is_counted);
             }
             Fault::NewProperty => sites.application().add_the_property(),
             Fault::NewAlias => sites.application().add_an_alias(self.subject),

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use crate::commands::live::tenants::presence::with_status;
 use crate::commands::live::tenants::record::TenantRecord;
@@ -11,13 +12,22 @@ use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Tenant};
-use crate::weaviate::{Client, Role, TenantState, TenantStatus};
+use crate::weaviate::{Client, Collection, Role, TenantState, TenantStatus};
 
-/// In the state of a job that only reads: its [`ActivationTimes`], as JSON.
-const ACTIVATED_AT: Note<String> = Note::named("tenants activated at");
+/// In the state of a job that only reads: its [`Activations`], as JSON.
+const ACTIVATIONS: Note<String> = Note::named("activations");
 
-/// When the job has activated each tenant that it must still deactivate, in Unix milliseconds, by [`key`].
-type ActivationTimes = BTreeMap<String, i64>;
+/// The tenants that the job must still deactivate, by [`key`].
+type Activations = BTreeMap<String, Activation>;
+
+/// What shows whether others have written to a tenant since the job has activated it.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Activation {
+    /// Before the tenant was seen inactive, in Unix milliseconds.
+    time: i64,
+    /// Its objects right after the activation. A deletion leaves no time, and a slow batch an early one.
+    count: Option<u64>,
+}
 
 /// Activates those of these tenants that are inactive now. The job records them first, so that the next run or
 /// `jobs cancel` deactivates them after a crash.
@@ -27,6 +37,8 @@ pub(crate) async fn activate(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
+    // An application may activate a tenant and write to it between the look and our own request.
+    let time = Timestamp::now().as_millisecond();
     let mut inactive = with_status(client, name, tenants, TenantStatus::Cold).await?;
     if client.has_grpc() {
         // gRPC may lead to a copy of the server, so REST must confirm that the others need nothing.
@@ -38,20 +50,28 @@ pub(crate) async fn activate(
                 .map(|it| it.name),
         );
     }
-    if !inactive.is_empty() && !has_own_record(folder, client, name)? {
-        if only_reads(folder, client)? {
-            note_times(folder, name, &inactive)?;
-        }
+    let is_owed = !inactive.is_empty() && !has_own_record(folder, client, name)?;
+    let is_watched = is_owed && only_reads(folder, client)?;
+    if is_watched {
+        note_activations(folder, name, &inactive, time, &[])?;
+    }
+    if is_owed {
         folder.save_obligation(&obligation(client, name, inactive.clone()))?;
     }
     change(
         client,
         name,
-        inactive,
+        inactive.clone(),
         TenantStatus::Cold,
         TenantStatus::Hot,
     )
-    .await
+    .await?;
+    // The repair of a replica changes counts, too.
+    if is_watched && client.replication(name).is_none() {
+        let counts = counts(client, name, &inactive).await;
+        note_activations(folder, name, &inactive, time, &counts)?;
+    }
+    Ok(())
 }
 
 /// Undoes [`activate`] for these tenants.
@@ -97,42 +117,68 @@ pub(super) async fn deactivate_unused(
 ) -> Result<usize> {
     let mut unused = with_status(client, name, tenants, TenantStatus::Hot).await?;
     if only_reads(folder, client)? {
-        let times = activation_times(folder)?;
-        let written = Box::pin(written_since(client, name, &unused, &times)).await;
-        unused.retain(|it| !written.contains(&Tenant::named(it)));
+        let activations = activations(folder)?;
+        // It can take a second to date a write, so the other tenants get another look.
+        while !unused.is_empty() {
+            let written = Box::pin(written_to(client, name, &unused, &activations)).await;
+            if written.is_empty() {
+                break;
+            }
+            unused.retain(|it| !written.contains(it));
+        }
     }
     let count = unused.len();
     change(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
     Ok(count)
 }
 
-/// Those of these active tenants in which an object was stored since their activation. A request that fails shows none:
-/// the job may be ending because objects cannot be read, and that must not leave its tenants active.
-async fn written_since(
+/// Those of these active tenants that were written to since their activation. A request that fails shows none: the job
+/// may be ending because objects cannot be read, and that must not leave its tenants active.
+async fn written_to(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
-    times: &ActivationTimes,
-) -> Vec<Tenant> {
-    let tenants: Vec<Tenant> = tenants.iter().map(|it| Tenant::named(it)).collect();
-    let before = client.counts_of(name, &tenants).await;
+    activations: &Activations,
+) -> Vec<String> {
+    let activation = |tenant: &str| activations.get(&key(name.as_str(), tenant)).copied();
+    let first: Option<Vec<u64>> = tenants.iter().map(|it| activation(it)?.count).collect();
+    let (is_exact, before) = match first {
+        Some(first) => (true, first),
+        None => (false, counts(client, name, tenants).await),
+    };
     let mut written = Vec::new();
-    for tenant in &tenants {
-        let since = times.get(&key(name.as_str(), tenant.as_str())).copied();
-        if let Some(since) = since
-            && matches!(client.is_written_since(name, tenant, since).await, Ok(true))
+    for tenant in tenants {
+        if let Some(Activation { time, .. }) = activation(tenant)
+            && matches!(
+                client
+                    .is_written_since(name, &Tenant::named(tenant), time)
+                    .await,
+                Ok(true)
+            )
         {
             written.push(tenant.clone());
         }
     }
-    // The listings take a while. One last request finds what was inserted meanwhile.
-    let after = client.counts_of(name, &tenants).await;
-    if let (Ok(before), Ok(after)) = (before, after) {
-        for (tenant, (before, after)) in tenants.into_iter().zip(before.into_iter().zip(after)) {
-            written.extend((after > before).then_some(tenant));
+    // The listings take a while, so the one request for all tenants comes last.
+    let after = counts(client, name, tenants).await;
+    for (tenant, (before, after)) in tenants.iter().zip(before.into_iter().zip(after)) {
+        if after > before || after < before && is_exact && keeps_objects(client, name).await {
+            written.push(tenant.clone());
         }
     }
     written
+}
+
+/// The number of objects in each of these tenants; empty after a failure.
+async fn counts(client: &Client, name: &CollectionName, tenants: &[String]) -> Vec<u64> {
+    let tenants = Vec::from_iter(tenants.iter().map(|it| Tenant::named(it)));
+    client.counts_of(name, &tenants).await.unwrap_or_default()
+}
+
+/// False if the server itself may delete objects, at the end of their time to live.
+async fn keeps_objects(client: &Client, name: &CollectionName) -> bool {
+    let found = client.collection(name).await;
+    matches!(found, Ok(Collection::Found(it)) if matches!(it.has_ttl(), Ok(false)))
 }
 
 /// Deactivates those of these tenants that are active, whoever has activated them.
@@ -201,9 +247,15 @@ fn recorded(
     Ok(tenants.collect())
 }
 
-/// Records that these tenants are activated now.
-fn note_times(folder: &JobFolder, name: &CollectionName, activated: &[String]) -> Result<()> {
-    let (mut earlier, mut times) = (activation_times(folder)?, ActivationTimes::new());
+/// Records the activation of these tenants, with their counts if they are known.
+fn note_activations(
+    folder: &JobFolder,
+    name: &CollectionName,
+    activated: &[String],
+    time: i64,
+    counts: &[u64],
+) -> Result<()> {
+    let (mut earlier, mut all) = (activations(folder)?, Activations::new());
     for owed in folder.obligations()? {
         if let Obligation::WokenTenants {
             collection,
@@ -211,24 +263,26 @@ fn note_times(folder: &JobFolder, name: &CollectionName, activated: &[String]) -
             ..
         } = owed
         {
-            times.extend(
+            all.extend(
                 tenants
                     .iter()
                     .filter_map(|it| earlier.remove_entry(&key(&collection, it))),
             );
         }
     }
-    let now = Timestamp::now().as_millisecond();
-    times.extend(activated.iter().map(|it| (key(name.as_str(), it), now)));
-    let text = serde_json::json!(times).to_string();
+    for (at, tenant) in activated.iter().enumerate() {
+        let count = counts.get(at).copied();
+        all.insert(key(name.as_str(), tenant), Activation { time, count });
+    }
+    let text = serde_json::json!(all).to_string();
     folder
-        .note_state(|state| ACTIVATED_AT.set(state, &text))
+        .note_state(|state| ACTIVATIONS.set(state, &text))
         .map(drop)
 }
 
 /// Empty for a job of an earlier release.
-fn activation_times(folder: &JobFolder) -> Result<ActivationTimes> {
-    let text = ACTIVATED_AT.of(&folder.state()?)?;
+fn activations(folder: &JobFolder) -> Result<Activations> {
+    let text = ACTIVATIONS.of(&folder.state()?)?;
     Ok(text
         .and_then(|text| serde_json::from_str(&text).ok())
         .unwrap_or_default())
