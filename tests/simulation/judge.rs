@@ -13,6 +13,8 @@ use crate::model::{self, ADDED, Collection, Contents, Ledger, Promise, Tenants};
 use crate::plan::Setup;
 use crate::sites::{Site, Sites};
 
+const NO_WITNESS: &str = "every object that the job remembers";
+
 /// A broken promise.
 #[derive(Debug)]
 pub struct Finding {
@@ -122,18 +124,10 @@ pub fn no_false_alarm(
         _ if !outcome.struck.iter().all(|it| it.is_ordinary()) => true,
         // A step with planned faults has a `--retry-for` that a busy machine can use up.
         (Some(5), _) => !task.step.faults().all(Fault::is_ordinary),
-        // Only old objects tell a collection with tenants from a re-created one. One quiet tenant must be enough.
-        (Some(3 | 8), _)
-            if outcome
-                .printed
-                .contains("every object that the job remembers") =>
-        {
-            let ledger = sites.application().collections[task.step.subject]
-                .ledger
-                .clone();
-            let mut tenants = task.source.tenants.iter();
+        // No witness is left, and no further reading is possible: the tasks have ended, or it is the second time.
+        (Some(3 | 8), Command::Backup(_)) if outcome.printed.contains(NO_WITNESS) => {
             sites.setup.has_tenants
-                && tenants.all(|(name, it)| *it != Activity::Hot || !ledger.is_quiet(name))
+                && (task.step.shares > 0 || outcome.printed.contains("all objects are read again"))
         }
         // `exit_code` judges what a copy says about writes to its source.
         (Some(3 | 13), Command::Copy { .. }) => true,
@@ -227,12 +221,9 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         // Writes may have passed while the block was lifted.
         (3 | 13, _) if command.blocks_writes() && outcome.has_lost_a_block() => true,
         // Only objects identify a collection with tenants, and applications may have rewritten all that the job remembers.
+        // That stops a resume, a move and a clear; `no_false_alarm` judges the others.
         (3 | 8, _)
-            if has_writes
-                && sites.setup.has_tenants
-                && outcome
-                    .printed
-                    .contains("every object that the job remembers") =>
+            if has_writes && sites.setup.has_tenants && outcome.printed.contains(NO_WITNESS) =>
         {
             true
         }

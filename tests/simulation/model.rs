@@ -83,7 +83,7 @@ pub struct Ledger {
     pub now: Contents,
     /// The tenants that were created, deleted, activated or deactivated.
     pub changed_tenants: BTreeSet<String>,
-    /// Those that an application has activated after the program. The program cannot see a write after its last look.
+    /// Those that an application has activated and written to while the program may have been unable to see that.
     pub contested_tenants: BTreeSet<String>,
 }
 
@@ -110,13 +110,6 @@ impl Ledger {
     pub fn record(&mut self, entry: Entry) {
         entry.apply(&mut self.now);
         self.entries.push(entry);
-    }
-
-    /// True if this tenant still has all its objects of the start, and its state.
-    pub fn is_quiet(&self, tenant: &str) -> bool {
-        let mut old = self.start.iter().filter(|(key, _)| key.0 == tenant);
-        !self.changed_tenants.contains(tenant)
-            && old.all(|(key, version)| self.now.get(key) == Some(version))
     }
 
     /// The ledger without its first entries.

@@ -148,7 +148,7 @@ impl Backup<'_> {
         self.check_life().await?;
         self.look_at_tenants().await?;
         let found = comparison.await?;
-        if !self.seen.tenants.is_empty() {
+        if self.guard.marks().need_witnesses() {
             self.check_life().await?;
         }
         Ok(found)

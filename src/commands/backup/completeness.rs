@@ -73,11 +73,19 @@ impl Backup<'_> {
     /// Checks whether it is still the collection that was read.
     pub(super) async fn ask_identity(&self) -> Result<Same> {
         let look = || Box::pin(self.guard.look_closely());
-        self.seen
+        let same = self
+            .seen
             .live
             .policy
             .run("check the collection", look)
-            .await
+            .await?;
+        if self.guard.renewals() > 0 {
+            let name = &self.request.collection;
+            self.repeat_because(format!(
+                "`{name}` was imported again or re-created during the backup"
+            ))?;
+        }
+        Ok(same)
     }
 
     pub(super) fn started_on_server(&self) -> Result<i64> {

@@ -393,6 +393,11 @@ impl Operation for BackupOperation<'_> {
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
         let (client, name) = (self.client.clone(), request.collection.clone());
         let guard = Guard::new(client.clone(), name, claimed.folder.clone(), &claimed.state)?;
+        let guard = guard.renewing(repeat::renewal(
+            request,
+            &claimed.state,
+            self.is_before_clear,
+        ));
         guard.trust()?;
         let base = plan.lineage.base.iter().map(|base| base.name.as_str());
         let mut in_use = ArchivesInUse::of_backup(&self.identity, storage, base);
@@ -434,6 +439,8 @@ impl Operation for BackupOperation<'_> {
             guard,
             ..
         } = verb;
+        // Otherwise the archive may be the last one of a collection that was deleted.
+        let is_replaceable = guard.renewals() == 0;
         // The guard holds a reference to the folder.
         drop(guard);
         let outcome = outcome.map_err(|error| match &lease {
@@ -447,7 +454,8 @@ impl Operation for BackupOperation<'_> {
             Ok(Some(summary)) => summary,
             Ok(None) => return ended.map(|()| Outcome::default()),
             Err(error) if is_lacking(&folder, &error)? => {
-                let archive = is_published(&folder.state()?).then(|| archive_name(&folder));
+                let archive = (is_replaceable && is_published(&folder.state()?))
+                    .then(|| archive_name(&folder));
                 self.sequel = Some(Sequel::ReadAgain(archive.transpose()?));
                 return Err(error);
             }

@@ -1,10 +1,13 @@
 //! A backup whose archive does not hold what it should is repeated once, in the same run. The cause may have passed: a
-//! node that was down, a write that was stored late, a tenant that was deactivated halfway, a damaged base.
+//! node that was down, a write that was stored late, a tenant that was deactivated halfway, a damaged base, an import
+//! of all objects.
 
 use jiff::Timestamp;
 
 use crate::catalog::{self, Removal};
 use crate::commands::backup::job::Backup;
+use crate::commands::live::identity::Renewal;
+use crate::commands::request::BackupOptions;
 use crate::commands::session::shares::SHARES;
 use crate::commands::session::{Session, is_published};
 use crate::count::counted;
@@ -32,12 +35,25 @@ fn not_returned(lost: u64) -> String {
     )
 }
 
+/// What was sent to a pipe cannot be taken back, and the tasks of a partitioned job have ended.
+fn can_start_over(request: &BackupOptions, state: &State) -> bool {
+    request.delivery.is_none() && !SHARES.is_in(state)
+}
+
+/// Whether the job continues after all its witnesses were rewritten. A clear is confirmed for one collection only.
+pub(super) fn renewal(request: &BackupOptions, state: &State, is_before_clear: bool) -> Renewal {
+    if is_before_clear || !can_start_over(request, state) {
+        Renewal::Never
+    } else if READ_AGAIN.is_in(state) {
+        Renewal::IfAllExist
+    } else {
+        Renewal::IfAnyExists
+    }
+}
+
 impl Backup<'_> {
-    /// What was sent to a pipe cannot be taken back, and the tasks of a partitioned job have ended.
     pub(super) fn may_repeat(&self) -> bool {
-        self.request.delivery.is_none()
-            && !SHARES.is_in(&self.state)
-            && !READ_AGAIN.is_in(&self.state)
+        can_start_over(&self.request, &self.state) && !READ_AGAIN.is_in(&self.state)
     }
 
     /// Ends the job with an error that makes another one follow, unless this one is final.

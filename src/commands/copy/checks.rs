@@ -105,6 +105,12 @@ impl Member<'_> {
         let kept = FoundConflicts::of(job, self.number).kept;
         changes.changed = changes.changed.saturating_sub(kept);
         changes.uncounted = self.uncounted()?;
+        if self.source_guard.renewals() > 0 {
+            // Inactive tenants are not compared, and may have been read from another collection.
+            let settled = tenants.active.len() + tenants.deleted.len();
+            let inactive = self.copied(facts)?.len().saturating_sub(settled);
+            changes.uncounted = changes.uncounted.max(inactive as u64);
+        }
         tenants.count_in(&mut changes);
         if facts.caught_up().is_none() {
             changes.gone = self.gone(&self.rejected(facts)?, &tenants.deleted).await?;

@@ -10,6 +10,7 @@ use crate::commands::receiver::{Aliases, Made};
 use crate::commands::session::facts::learned_by;
 use crate::engine;
 use crate::error::Result;
+use crate::model::Key;
 use crate::pipe::Reject;
 use crate::weaviate::TenantState;
 
@@ -102,6 +103,9 @@ pub(super) struct MemberFacts {
     pub is_source_deleted: bool,
     /// The result of [`Stage::FindIds`].
     pub distinct_ids: Option<u64>,
+    /// The rejected objects that lack only references to missing objects.
+    #[serde(default)]
+    pub dangling: BTreeSet<Key>,
     /// The result of [`Stage::Sync`].
     #[serde(default)]
     pub synced: Option<Synced>,

@@ -5,6 +5,7 @@ mod cancel;
 mod changes;
 mod checks;
 mod collection_plan;
+mod dangling;
 mod earlier;
 mod expiry;
 mod facts;
@@ -27,7 +28,7 @@ use std::sync::{Arc, OnceLock};
 use super::access::{Transfer, WithAccess};
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
-use super::live::identity::{Guard, as_source, check_address, note_source};
+use super::live::identity::{Guard, Renewal, as_source, check_address, note_source};
 use super::live::indexes;
 use super::live::source::Reads;
 use super::receiver::{
@@ -460,6 +461,14 @@ fn member<'a>(
     let (source, target) = (planned.ends.source, planned.ends.target);
     let source_name = request.collection.clone();
     let source_guard = Guard::of_source(source.clone(), source_name, folder.clone())?;
+    // The last comparison must show every object that is not the source's, and no application may depend on it.
+    let is_cut_over = request::switches_aliases(state) || request::block_writes(state)?.is_some();
+    let may_renew = request.sync.is_some() || !request.merge && !is_cut_over;
+    let source_guard = source_guard.renewing(if may_renew {
+        Renewal::IfAnyExists
+    } else {
+        Renewal::Never
+    });
     source_guard.trust()?;
     let guard = Guard::new(target.clone(), request.name.clone(), folder.clone(), state)?;
     let guard = Arc::new(guard);

@@ -89,6 +89,7 @@ impl Member<'_> {
             None => {
                 let reasons = self.reject_reasons()?.into_iter();
                 reasons
+                    .filter(|(key, _)| !facts.dangling.contains(key))
                     .map(|(key, reason)| Reject { key, reason })
                     .collect()
             }
@@ -159,7 +160,7 @@ impl Member<'_> {
         facts: &MemberFacts,
         rejects: &[Reject],
     ) -> Result<Summary> {
-        let mut notes = Vec::new();
+        let mut notes = Vec::from_iter(dangling_note(facts.dangling.len() as u64));
         let mut verdict = judge_rejects(rejects, facts.changes()?.gone, &mut notes);
         verdict = verdict.max(judge_changes(facts.changes()?, self.is_move()?, &mut notes));
         notes.extend(self.request.subset.sentences(tally.accepted));

@@ -72,7 +72,7 @@ impl Copy<'_> {
             Stage::SwitchAlias => migration::switch_aliases(job, &mut group).await?,
             _ => {
                 for (member, facts) in group {
-                    let outcome = run_one(stage, job, member, facts).await;
+                    let outcome = run_one(stage, job, member, facts, &self.members).await;
                     outcome.map_err(|error| error.of_member(member.number))?;
                 }
             }
@@ -147,6 +147,7 @@ async fn run_one(
     job: &Job,
     member: &Member<'_>,
     facts: &mut MemberFacts,
+    group: &[Member<'_>],
 ) -> Result<()> {
     match stage {
         Stage::CheckConflicts if job.lanes.iter().all(|lane| lane.member != member.number) => {
@@ -178,6 +179,7 @@ async fn run_one(
             facts.compare(member.compare(job, facts).await?);
             // The comparison copies what a stale replica had not listed.
             member.make_searchable(job, facts).await?;
+            facts.dangling = Box::pin(member.find_dangling(facts, group)).await?;
         }
         Stage::Verify => {
             member.make_searchable(job, facts).await?;

@@ -16,6 +16,8 @@ pub(in crate::commands) struct Dangling<'a> {
     policy: &'a Policy,
     /// From the names in the beacons to those at this server.
     renames: Renames,
+    /// The collections in which a missing object proves something; `None` means all.
+    only: Option<Vec<CollectionName>>,
     /// For a collection and the tenant that refers to it: the tenant of the targets; `None` if they cannot be looked up.
     places: HashMap<(String, Tenant), Option<Tenant>>,
 }
@@ -27,8 +29,13 @@ impl<'a> Dangling<'a> {
             client,
             policy,
             renames,
+            only: None,
             places,
         }
+    }
+
+    pub fn only_in(self, only: Option<Vec<CollectionName>>) -> Self {
+        Dangling { only, ..self }
     }
 
     /// True if the `copy` of an object lacks references to missing objects, and nothing else.
@@ -59,6 +66,9 @@ impl<'a> Dangling<'a> {
         let Some((name, id)) = target.filter(|_| *tenant != Tenant::NONE) else {
             return Ok(false);
         };
+        if self.only.as_ref().is_some_and(|it| !it.contains(&name)) {
+            return Ok(false);
+        }
         let (doing, asked) = (
             "find a referenced object",
             (name.to_string(), tenant.clone()),

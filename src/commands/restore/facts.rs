@@ -73,7 +73,7 @@ pub(super) struct MemberFacts {
     /// The tenants that others have deactivated during the restore, so that they could not be counted.
     #[serde(default)]
     pub deactivated: BTreeSet<Tenant>,
-    /// In a drill: the number of rejected objects that lack only references to missing objects.
+    /// The number of rejected objects that lack only references to missing objects.
     #[serde(default)]
     pub dangling: u64,
     verification: Option<Verification>,

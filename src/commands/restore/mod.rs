@@ -4,6 +4,7 @@ mod already_done;
 mod cancel;
 mod cautions;
 mod damage;
+mod dangling;
 pub(super) mod drill;
 mod dry_run;
 mod earlier;

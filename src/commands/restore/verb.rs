@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::commands::live::tenants::sink::ActivatingSink;
 use crate::commands::receiver::{Finished, FoundConflicts, dependents, with_complete};
+use crate::commands::restore::dangling::find_dangling;
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts, Stage};
 use crate::commands::restore::member::Member;
 use crate::commands::session::add_to_report;
@@ -292,6 +293,9 @@ impl Verb for Restore<'_> {
         if matches!(stage, Stage::Create) {
             self.create(job, &mut facts).await?;
             return Ok(facts);
+        }
+        if matches!(stage, Stage::Count) {
+            Box::pin(find_dangling(&self.members, job, &mut facts.members)).await?;
         }
         for (member, facts) in self.members.iter().zip(&mut facts.members) {
             // A later run may be the first to ask for the comparison. What was compared belongs to the user since.

@@ -1,6 +1,7 @@
 //! Seven nights of an unattended cron job. Each night must end with a new, verified archive, or with a non-zero exit
 //! code and the reason; never with a false success or an endless loop.
 
+mod imports;
 mod restarts;
 mod slow_writes;
 mod tenants;

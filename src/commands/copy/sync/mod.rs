@@ -37,7 +37,8 @@ use apply::Follower;
 use record::{About, Appender, Record};
 use standby::Standby;
 
-/// How often a run starts again because tenants of a source were deleted or deactivated while they were read.
+/// How often a run starts again because tenants of a source were deleted or deactivated while they were read, or
+/// because all its witnesses were rewritten.
 const MAX_RESTARTS: u32 = 3;
 
 /// For a dry run: adds to the plan what a sync would change, and refuses what it would refuse.
@@ -166,12 +167,21 @@ pub(super) async fn record_standby(
 pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
     let members: Vec<&Member<'_>> = group.iter().map(|(member, _)| *member).collect();
     let mut results = vec![Synced::default(); members.len()];
-    let mut restarts = 0;
-    while let Err(error) = Box::pin(sync_once(&members, &mut results)).await {
-        if error.kind() != Kind::SourceRefused || restarts == MAX_RESTARTS {
-            return Err(with_kept(error));
+    let renewals = || {
+        members
+            .iter()
+            .map(|it| it.source_guard.renewals())
+            .sum::<u32>()
+    };
+    for restarts in 0..=MAX_RESTARTS {
+        let before = renewals();
+        match Box::pin(sync_once(&members, &mut results)).await {
+            Ok(()) if renewals() == before => break,
+            // The next scan tells an import from a source that was restored.
+            Ok(()) => {}
+            Err(error) if error.kind() == Kind::SourceRefused && restarts < MAX_RESTARTS => {}
+            Err(error) => return Err(with_kept(error)),
         }
-        restarts += 1;
     }
     for ((_, facts), done) in group.iter_mut().zip(results) {
         facts.synced = Some(done);

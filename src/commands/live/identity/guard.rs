@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use tokio::sync::RwLock;
 
-use super::{Doubt, Marks, Same, Witness, ask_activating, look};
+use super::{Doubt, Marks, Proof, Renewal, Same, Witness, ask_activating, look};
 use crate::commands::live::tenants::presence::Presence;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
@@ -37,6 +37,7 @@ pub(crate) struct Guard {
     writes: RwLock<()>,
     /// Set if the job continues when tenants are deleted or deactivated.
     presence: Option<Arc<Presence>>,
+    renewal: Renewal,
 }
 
 struct Known {
@@ -90,6 +91,7 @@ impl Guard {
             known: Mutex::new(known),
             writes: RwLock::default(),
             presence: None,
+            renewal: Renewal::Never,
         }
     }
 
@@ -99,6 +101,16 @@ impl Guard {
             presence: Some(presence.clone()),
             ..self
         }
+    }
+
+    /// For a job that acts on [`Guard::renewals`].
+    pub fn renewing(self, renewal: Renewal) -> Self {
+        Guard { renewal, ..self }
+    }
+
+    /// How often others have rewritten all witnesses, in all runs of the job.
+    pub fn renewals(&self) -> u32 {
+        self.known().marks.renewals
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -148,14 +160,22 @@ impl Guard {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;
         let (client, name, marks) = (&self.client, &self.name, &self.marks());
-        Ok(
-            self.unless_deleted(match self.presence.as_ref().filter(|it| it.may_activate) {
-                Some(it) => {
-                    ask_activating(&it.live.policy, client, name, marks, &self.folder).await?
-                }
-                None => look(client, name, marks).await?,
-            }),
-        )
+        let same = match self.presence.as_ref().filter(|it| it.may_activate) {
+            Some(it) => ask_activating(&it.live.policy, client, name, marks, &self.folder).await?,
+            None => look(client, name, marks).await?,
+        };
+        if matches!(same, Same::Unknown(Doubt::NotFound(..))) {
+            let renewed = self.renewal.witnesses(client, name, marks).await?;
+            if !renewed.is_empty() {
+                self.known().gathered.clear();
+                self.change(|marks| {
+                    marks.add(renewed);
+                    marks.renewals += 1;
+                })?;
+                return Ok(Same::Yes(Proof::Witness));
+            }
+        }
+        Ok(self.unless_deleted(same))
     }
 
     /// In a re-created collection, the tenants of all witnesses may seem merely deleted.

@@ -56,6 +56,10 @@ pub(crate) struct Marks {
     /// identify it.
     #[serde(default)]
     pub last_deletion: Option<LastDeletion>,
+    /// How often the job has taken new creation times for all witnesses. What it had read before may be from another
+    /// collection.
+    #[serde(default)]
+    pub renewals: u32,
 }
 
 /// The definition and tenants when the last objects of a clear by id are about to be deleted.
@@ -83,6 +87,7 @@ impl Marks {
             left: None,
             of: None,
             last_deletion: None,
+            renewals: 0,
         }
     }
 

@@ -7,7 +7,6 @@
 mod groups;
 mod neighbours;
 mod recall;
-mod references;
 mod scratch;
 mod unproven;
 mod verb;

@@ -9,8 +9,8 @@ use serde_json::json;
 use crate::archive::Archive;
 use crate::catalog::DrillMark;
 use crate::commands::inventory::record;
+use crate::commands::restore::dangling::count_dangling;
 use crate::commands::restore::drill::recall::{self, Recall};
-use crate::commands::restore::drill::references::count_dangling;
 use crate::commands::restore::drill::unproven::unproven;
 use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
 use crate::commands::restore::facts::{self, RestoreFacts};
@@ -270,7 +270,7 @@ impl Verb for Drill<'_> {
             Stage::Search => {
                 let group = Vec::from_iter(self.restore.members.iter().map(|it| &it.target));
                 for (member, own) in self.restore.members.iter().zip(&mut facts.restore.members) {
-                    own.dangling = Box::pin(count_dangling(member, own, &group)).await?;
+                    own.dangling = Box::pin(count_dangling(member, own, &group, None)).await?;
                 }
                 facts.recalls = Some(self.search(&facts.restore).await?);
             }

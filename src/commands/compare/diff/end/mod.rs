@@ -216,16 +216,19 @@ impl Seen {
     /// Reads the tenants of a job as they are at each moment, and new ones that are active. The caller must identify the
     /// collection afterwards, and say which tenants were absent.
     pub fn follow(&mut self, presence: &Arc<Presence>, folder: &Arc<JobFolder>) {
-        if let Holds::Live(live) = &mut self.holds
-            && live.tenants != [Tenant::NONE]
-        {
+        let Holds::Live(live) = &mut self.holds else {
+            return;
+        };
+        // The job checks its own.
+        live.marks.witnesses.clear();
+        if live.tenants != [Tenant::NONE] {
             presence.include(&live.tenants);
             (live.tenants, live.inactive) = (presence.tenants(), Vec::new());
             live.to_activate = Some(TenantsToActivate {
                 tenants: BTreeSet::new(),
                 folder: folder.clone(),
             });
-            (live.presence, live.marks) = (Some(presence.clone()), Marks::default());
+            live.presence = Some(presence.clone());
             // A tenant that the key no longer sees is an error when it is read.
             self.hides_tenants = false;
         }

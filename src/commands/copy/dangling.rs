@@ -1,0 +1,88 @@
+//! Finds the copied objects that lack only references whose targets the source lacks, too.
+
+use std::collections::BTreeSet;
+
+use crate::commands::copy::changes::{Comparison, End};
+use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::member::Member;
+use crate::commands::live::obligations::{activate, deactivate_own};
+use crate::commands::live::tenants::presence::Obstacle;
+use crate::commands::receiver::{ContentHasher, Dangling};
+use crate::error::Result;
+use crate::model::{Key, Renames};
+
+impl Member<'_> {
+    /// Those among its rejected objects. `group` has all collections of the job.
+    pub(super) async fn find_dangling(
+        &self,
+        facts: &MemberFacts,
+        group: &[Member<'_>],
+    ) -> Result<BTreeSet<Key>> {
+        let (mut found, target) = (BTreeSet::new(), &self.target);
+        if !self.has_references()? || !target.definition.has_tenants()? || self.is_move()? {
+            return Ok(found);
+        }
+        let mut rejected = Vec::from_iter(self.rejected(facts)?);
+        if rejected.is_empty() {
+            return Ok(found);
+        }
+        self.seen.presence.refresh().await?;
+        rejected.retain(|key| !self.seen.presence.is_absent(&key.tenant));
+        let comparison = self.comparison(&self.definitions().await?, &[])?;
+        let runs = Vec::from_iter(rejected.chunk_by(|one, two| one.tenant == two.tenant));
+        for keys in runs {
+            self.session.stop.check()?;
+            let (tenant, mut inactive) = ([keys[0].tenant.clone()], Vec::new());
+            let names = [tenant[0].to_string()];
+            for other in group {
+                let is_needed = other.number == self.number || target.refers_to(&other.target.name);
+                if is_needed && other.seen.presence.obstacle(&tenant[0]) == Some(Obstacle::Inactive)
+                {
+                    activate(
+                        &target.folder,
+                        &self.source,
+                        &other.request.collection,
+                        &names,
+                    )
+                    .await?;
+                    inactive.push(&other.request.collection);
+                }
+            }
+            found.extend(
+                target
+                    .with_active(&tenant, self.dangling_among(&comparison, keys))
+                    .await?,
+            );
+            for name in inactive {
+                deactivate_own(&target.folder, &self.source, name, &names).await?;
+            }
+        }
+        Ok(found)
+    }
+
+    /// The tenant of these objects must be active at both ends.
+    async fn dangling_among(&self, comparison: &Comparison, keys: &[Key]) -> Result<Vec<Key>> {
+        let references = self.source_definition.reference_names()?;
+        let hasher = |end: &End| ContentHasher {
+            references: references.clone(),
+            computed: comparison.computed.clone(),
+            ..ContentHasher::without(end.shape.clone(), BTreeSet::new())
+        };
+        let (source, target) = (&comparison.source, &comparison.target);
+        let mut dangling = Dangling::at(&self.source, &comparison.policy, Renames::default());
+        let mut found = Vec::new();
+        for keys in keys.chunks(comparison.group()) {
+            let (ours, theirs) = (source.readable(keys).await?, target.readable(keys).await?);
+            let ours = hasher(source).of(&*ours.objects)?;
+            let theirs = hasher(target).of(&*theirs.objects)?;
+            for (key, content) in ours {
+                if let Some(copy) = theirs.get(&key)
+                    && dangling.explains(&key, &content, copy).await?
+                {
+                    found.push(key);
+                }
+            }
+        }
+        Ok(found)
+    }
+}
