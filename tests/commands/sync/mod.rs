@@ -7,3 +7,4 @@ mod histories;
 mod living;
 mod sites;
 mod standbys;
+mod tenants;

@@ -1,6 +1,6 @@
 //! Finds what a sync has to do, from one listing of the ids and update times at each end. It changes no data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use jiff::Timestamp;
@@ -62,6 +62,10 @@ struct ToRead {
     sample: Vec<Key>,
     /// Those of which the standby may have the later version.
     contested: Versions,
+    /// The other objects in tenants that were created again since the last sync.
+    rewritten: Versions,
+    /// The tenants in which some object of both ends was not.
+    with_old_objects: BTreeSet<Tenant>,
     deleted: Versions,
 }
 
@@ -172,6 +176,8 @@ impl Standby<'_> {
         let mut to_read = ToRead {
             sample: Vec::new(),
             contested: record.scratch()?,
+            rewritten: record.scratch()?,
+            with_old_objects: BTreeSet::new(),
             deleted: record.scratch()?,
         };
         let size = source.source.keys.keys_at_once();
@@ -189,11 +195,12 @@ impl Standby<'_> {
         let mut files = [
             &scan.changed,
             &to_read.contested,
+            &to_read.rewritten,
             &to_read.deleted,
             &record.lifetimes,
         ]
         .map(Appender::to);
-        let [changed, contested, deleted, new_starts] = &mut files;
+        let [changed, contested, rewritten, deleted, new_starts] = &mut files;
         let trusts_versions = !self.request.verify && !self.has_outdated_versions()?;
         let expiry = self.expiry()?;
         while let Some((key, pair)) = keys.next().await? {
@@ -241,6 +248,9 @@ impl Standby<'_> {
                     .max(known)
                     .is_none_or(|it| times.created <= it);
                 counts.has_old_objects = counts.has_old_objects.max(Some(is_old));
+                if is_old && to_read.with_old_objects.last() != Some(&key.tenant) {
+                    to_read.with_old_objects.insert(key.tenant.clone());
+                }
                 if trusts_versions && known == Some(times.updated) {
                     counts.unchanged += 1;
                     to_read
@@ -250,6 +260,10 @@ impl Standby<'_> {
                 }
                 if is_unsynced || self.is_source_new || known > Some(times.updated) {
                     contested.push(key.clone(), Version::Uncertain)?;
+                } else if key.tenant != Tenant::NONE
+                    && !to_read.with_old_objects.contains(&key.tenant)
+                {
+                    rewritten.push(key.clone(), Version::Uncertain)?;
                 }
             } else if is_unsynced {
                 // The sync would undo its deletion.
@@ -282,24 +296,57 @@ impl Standby<'_> {
         let losses = &mut counts.losses;
         let mut contested = to_read.contested.between(None, None);
         while let Some(keys) = next_keys(&mut contested, comparison.group()).await? {
-            let differing = self.differing(comparison, &keys).await?;
-            counts.has_known_contents |= differing.len() < keys.len();
-            let mut replaced = self.record.replaced.around(&keys);
-            for (key, ours) in differing {
-                counts.has_known_contents |=
-                    replaced.of(&key)? == Some(Version::Updated(ours.fingerprint()));
-                losses.overwritten += 1;
-                if self.record.is_adopted {
-                    losses.unsynced.get_or_insert(key);
-                }
+            let (differing, is_known) = self.overwritten(comparison, &keys).await?;
+            counts.has_known_contents |= is_known;
+            losses.overwritten += differing.len() as u64;
+            if self.record.is_adopted && losses.unsynced.is_none() {
+                losses.unsynced = differing.into_iter().next();
             }
         }
+        losses.overwritten += self.rolled_back(comparison, to_read).await?;
         let mut deleted = to_read.deleted.between(None, None);
         while let Some(keys) = next_keys(&mut deleted, comparison.group()).await? {
             losses.expired += self.count_expired(comparison, &keys).await?;
             to_delete.set(&keys, Version::Uncertain)?;
         }
         Ok(())
+    }
+
+    /// The number of objects that would be overwritten in tenants that were restored. All objects of such a tenant are new,
+    /// as after an import, but some have known contents.
+    async fn rolled_back(&self, comparison: &Comparison, to_read: &ToRead) -> Result<u64> {
+        let mut tenants = BTreeMap::<Tenant, (u64, bool)>::new();
+        let mut rewritten = to_read.rewritten.between(None, None);
+        while let Some(mut keys) = next_keys(&mut rewritten, comparison.group()).await? {
+            keys.retain(|key| !to_read.with_old_objects.contains(&key.tenant));
+            let runs = Vec::from_iter(keys.chunk_by(|one, two| one.tenant == two.tenant));
+            for keys in runs {
+                let (differing, is_known) = self.overwritten(comparison, keys).await?;
+                let (count, is_restored) = tenants.entry(keys[0].tenant.clone()).or_default();
+                *count += differing.len() as u64;
+                *is_restored |= is_known;
+            }
+        }
+        let restored = tenants
+            .into_values()
+            .filter(|(_, is_restored)| *is_restored);
+        Ok(restored.map(|(count, _)| count).sum())
+    }
+
+    /// Those of these objects that the sync would change, and whether any has contents that the standby has or has had.
+    async fn overwritten(&self, comparison: &Comparison, keys: &[Key]) -> Result<(Vec<Key>, bool)> {
+        let differing = self.differing(comparison, keys).await?;
+        let (mut replaced, mut is_known) = (
+            self.record.replaced.around(keys),
+            differing.len() < keys.len(),
+        );
+        for (key, ours) in &differing {
+            is_known |= replaced.of(key)? == Some(Version::Updated(ours.fingerprint()));
+        }
+        Ok((
+            differing.into_iter().map(|(key, _)| key).collect(),
+            is_known,
+        ))
     }
 
     /// Those of these objects that both ends have with different contents, in order, as the source has them.
