@@ -86,6 +86,13 @@ impl Storage for Fenced {
         written
     }
 
+    fn impatient(&self) -> Option<Arc<dyn Storage>> {
+        Some(Arc::new(Fenced {
+            inner: self.inner.impatient()?,
+            checkpoint: self.checkpoint.clone(),
+        }))
+    }
+
     fn has_late_writers(&self) -> bool {
         true
     }

@@ -7,7 +7,10 @@ use crate::network::relay::Relay;
 
 #[test]
 fn parts_shrink_until_they_pass_between_two_cuts() {
-    for flags in ["", "--format parquet --append-only"] {
+    for flags in [
+        "--checkpoint s3://backups/jobs",
+        "--format parquet --append-only",
+    ] {
         let (world, store) = (World::with(0), ObjectStore::start());
         world.store().fill("Wide", 100, 512, 1);
         let run = |words: &str, url: &str| {
@@ -18,9 +21,10 @@ fn parts_shrink_until_they_pass_between_two_cuts() {
             start(command).wait().with(0)
         };
         let url = store.environment()[0].1.clone();
-        let backup =
-            format!("col backup Wide -o s3://backups --compression none --retry-for 60s {flags}");
-        let archive = run(backup.trim(), &Relay::to(&url, 100_000).url).path();
+        let backup = format!(
+            "col backup Wide -o s3://backups/out --compression none --retry-for 60s {flags}"
+        );
+        let archive = run(&backup, &Relay::to(&url, 100_000).url).path();
         run(
             &format!("col restore {} --name Copy --verify", archive.display()),
             &url,
