@@ -35,7 +35,7 @@ async fn grpc_that_returns_during_a_job_is_used() {
         )
     };
     is_away_at_first();
-    let archive = fixture.archive().await;
+    let archive = fixture.back_up().await.unwrap().archive.unwrap();
     assert!(fixture.sandbox.count(SEARCHES.0, SEARCHES.1) > 4);
     is_away_at_first();
     assert_eq!(
