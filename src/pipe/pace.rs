@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
-/// An upload should take this long; half of it on a link that has lost one.
-const TIME: Duration = Duration::from_secs(4);
+/// An upload should take this long, which is many round trips on any link.
+const TIME: Duration = Duration::from_secs(10);
+/// On a link that has lost an upload, it should take this fraction of the time.
+const CAUTION: u32 = 5;
+/// If an upload is lost sooner, its size may not be the cause.
+const LATE: Duration = Duration::from_secs(4);
 /// If an upload of this size takes longer, a smaller one would hardly be quicker.
 const SMALL: usize = 128 << 10;
 /// The same on a link that has lost an upload.
@@ -33,7 +37,7 @@ impl Pace {
     /// Records an upload that has arrived.
     pub fn carried(&mut self, bytes: usize, took: Duration) {
         let (time, least) = if self.has_lost {
-            (TIME / 2, SMALLEST)
+            (TIME / CAUTION, SMALLEST)
         } else {
             (TIME, SMALL)
         };
@@ -49,7 +53,7 @@ impl Pace {
     /// Records an upload that was lost. True if it has taken so long that the next ones are smaller.
     pub fn lost(&mut self, bytes: usize, took: Duration) -> bool {
         self.has_lost = true;
-        let is_too_large = took > TIME && bytes > SMALLEST;
+        let is_too_large = took > LATE && bytes > SMALLEST;
         if is_too_large {
             self.most = Some(self.most().min(bytes / 4).max(SMALLEST));
         }
@@ -69,7 +73,7 @@ mod tests {
         pace.carried(4_000_000, TIME * 4);
         assert_eq!(pace.most(), 1_000_000);
         pace.carried(1_000_000, TIME / 2);
-        assert!(!pace.lost(2_000_000, TIME / 2));
+        assert!(!pace.lost(2_000_000, LATE));
         assert_eq!(pace.most(), 2_000_000);
         for _ in 0..3 {
             assert!(pace.lost(2_000_000, TIME * 2));
