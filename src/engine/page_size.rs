@@ -13,6 +13,8 @@ use crate::sync::Mutex;
 const BYTES_IN_FLIGHT: usize = 48 << 20;
 /// Larger pages are not read faster and use more memory and CPU cache on both sides.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
+/// The page for a far sink. It usually holds a whole unit of an archive, whose memory is then free.
+const FAR_PAGE_BYTES: usize = 5 << 20;
 /// The number of pages in memory per lane that a plan assumes.
 const USUAL_PAGES_PER_LANE: usize = 4;
 /// The ids of a page of this size fit into one journal record.
@@ -97,6 +99,16 @@ impl PageSize {
             self.timely_bytes = Some(usize::MAX);
         }
         self
+    }
+
+    /// For a far sink, only pages in flight help. So they get the memory of those that would be read ahead.
+    pub fn for_far_sink(self) -> Self {
+        PageSize {
+            ahead: 0,
+            min_objects: 1,
+            bytes: FAR_PAGE_BYTES,
+            ..self
+        }
     }
 
     pub fn budget(&self) -> Budget {

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use tokio::sync::Notify;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -22,6 +23,8 @@ use crate::pipe::{Budget, Page, Sink, Source, Suspicion, TimeOuts};
 /// Reads a lane from its cursor to its end, or to the first permanent error.
 pub(super) struct Reader {
     pages: Receiver<Result<Page>>,
+    /// Tells a task that does not read ahead that a page is needed.
+    wanted: Arc<Notify>,
     halt: CancellationToken,
     /// Stops the reading task when the reader is dropped.
     _task: AbortOnDropHandle<()>,
@@ -29,12 +32,15 @@ pub(super) struct Reader {
 
 impl Reader {
     pub fn start<S: Source, K: Sink>(shared: &Arc<Shared<S, K>>, lane: &Lane) -> Self {
-        let (sender, pages) = channel(shared.learned_page_size().ahead);
+        let (sender, pages) = channel(shared.learned_page_size().ahead.max(1));
+        let wanted = Arc::new(Notify::new());
+        let is_wanted = wanted.clone();
         let (shared, lane, halt) = (shared.clone(), lane.clone(), shared.halt.clone());
         let readers = shared.readers.clone();
-        let task = readers.spawn(async move { read_all(&shared, lane, &sender).await });
+        let task = readers.spawn(async move { read_all(&shared, lane, &sender, &is_wanted).await });
         Reader {
             pages,
+            wanted,
             halt,
             _task: AbortOnDropHandle::new(task),
         }
@@ -42,6 +48,7 @@ impl Reader {
 
     /// The next page. After the last page or an error, there are no more.
     pub async fn next(&mut self) -> Result<Page> {
+        self.wanted.notify_one();
         tokio::select! {
             page = self.pages.recv() => page.unwrap_or_else(|| Err(reader_died())),
             () = self.halt.cancelled() => Err(stop::interrupted()),
@@ -53,10 +60,14 @@ async fn read_all<S: Source, K: Sink>(
     shared: &Shared<S, K>,
     mut lane: Lane,
     sender: &Sender<Result<Page>>,
+    wanted: &Notify,
 ) {
     let (mut cursor, mut size) = (lane.cursor.clone(), shared.learned_page_size());
     // Reserve the place before reading, so that no more pages are in memory than there are places.
     while let Ok(place) = sender.reserve().await {
+        if size.ahead == 0 {
+            wanted.notified().await;
+        }
         // The following page may be requested ahead if there is a place for it.
         let prefetch_next =
             sender.capacity() > 0 && size.is_settled && shared.rate_limiter.is_off();

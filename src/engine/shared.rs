@@ -84,14 +84,14 @@ impl<S: Source, K: Sink> Shared<S, K> {
         let total = job.expected;
         let workers = workers::<K>(context, total);
         let size = first_page_size::<S, K>(&context.tuning, workers, total);
-        // Half of the lanes of a far sink wait for the link. Their pages keep their size, or no more would be in flight.
+        // Half of the lanes of a far sink wait for the link.
         let may_double = workers > 1
             && context.tuning.workers.is_none()
             && !page_size::is_limited_by_memory(&context.tuning);
-        let workers = if is_far && may_double {
-            2 * workers
+        let (workers, size) = if is_far && may_double {
+            (2 * workers, size.for_far_sink())
         } else {
-            workers
+            (workers, size)
         };
         if page_size::is_limited_by_memory(&context.tuning) {
             context.reporter.event(&Event::Warning(
@@ -140,7 +140,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
     /// Records the page size that a lane has learned.
     pub fn learn(&self, size: &PageSize) {
         size.clone_into(&mut self.size.lock());
-        self.limit_workers(size.expected_bytes());
+        self.limit_workers(size);
         self.report_load(size);
     }
 
@@ -161,15 +161,16 @@ impl<S: Source, K: Sink> Shared<S, K> {
     /// Reduces the number of workers if pages are large, so that all pages in memory stay within the limit. It
     /// reports the first reduction. A number that the user chose is kept. The number grows again when objects become
     /// smaller.
-    fn limit_workers(&self, page_bytes: usize) {
+    fn limit_workers(&self, size: &PageSize) {
         if self.is_chosen {
             return;
         }
+        let page_bytes = size.expected_bytes();
+        let usual_bytes = page_size::PAGE_BYTES.max(size.budget().bytes);
         let lane = (page_bytes * K::PAGES_PER_LANE).max(1);
         let (tuning, most) = (&self.context.tuning, self.max_workers);
         // Pages of usual size cost no worker: the limit for pages is only a quarter of --max-memory.
-        let is_usual =
-            page_bytes <= page_size::PAGE_BYTES && !page_size::is_limited_by_memory(tuning);
+        let is_usual = page_bytes <= usual_bytes && !page_size::is_limited_by_memory(tuning);
         let affordable = match is_usual {
             true => most,
             false => page_size::in_flight(tuning).div_ceil(lane).clamp(1, most),

@@ -10,6 +10,7 @@ mod cuts;
 mod downloads;
 mod elsewhere;
 mod ends;
+mod far;
 mod first_reset;
 mod grpc;
 mod hostile;
