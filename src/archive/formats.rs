@@ -127,6 +127,7 @@ pub(super) fn open(at: &Location, told: &Told) -> Result<Found> {
     match read_head(at) {
         Ok(Some(head)) if head.features.is_some() => open_version_2(at, head),
         Ok(Some(head)) => folder_of(&head.header)?.open_with(at, head),
+        Ok(None) if foreign::is_data_set(at)? => foreign::open_document(at, told),
         Ok(None) => Err(Error::new(
             Kind::Difference,
             "`metadata.json` does not describe an archive",

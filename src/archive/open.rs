@@ -13,12 +13,12 @@ use super::features::Outline;
 use super::formats;
 use super::header::Header;
 use super::layout::folder::version_2::{BaseIndex, Envelope};
-use super::layout::foreign::{ColumnPlan, Foreign, Reading, Told};
+use super::layout::foreign::{ColumnPlan, Foreign, Reading, Told, collections_in};
 use super::layout::{Found, Layout, Location, Units};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
 use crate::error::{Error, Kind, Result};
-use crate::model::{Definition, Tenant};
+use crate::model::{CollectionName, Definition, Tenant};
 use crate::pipe::tenant_for_all;
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
@@ -140,6 +140,16 @@ impl Archive {
             Some(collections) => collections.iter().map(|name| path.join(name)).collect(),
             None => vec![path.to_owned()],
         })
+    }
+
+    /// For a file that cannot be opened because it has several collections: all of them. Otherwise none.
+    pub(crate) fn collections_at(
+        path: &Path,
+        policy: &Policy,
+        told: &Told,
+    ) -> Result<BTreeSet<CollectionName>> {
+        let (storage, name) = split_path(path, policy)?;
+        collections_in(&Location::new(&storage, name), told)
     }
 
     /// Opens and checks the archive `key` of a storage.

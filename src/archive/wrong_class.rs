@@ -42,6 +42,11 @@ impl Classes {
         Ok(())
     }
 
+    /// The number of objects that have one of the names.
+    pub fn count(&self) -> u64 {
+        self.by_name.values().sum()
+    }
+
     /// The names.
     pub fn names(&self) -> impl Iterator<Item = &CollectionName> {
         self.by_name.keys()
@@ -132,7 +137,7 @@ pub(super) fn wrong_class_reject(object: &str, own: &CollectionName) -> Result<O
 }
 
 /// The class of an object; `None` if it has none and so belongs to the document's collection.
-fn class_of(object: &str) -> Result<Option<String>> {
+pub(super) fn class_of(object: &str) -> Result<Option<String>> {
     #[derive(Deserialize)]
     struct Named<'a> {
         #[serde(borrow)]

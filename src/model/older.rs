@@ -1,4 +1,5 @@
-//! Definitions as old servers (before 1.24) and old files have them, translated as the server translates them.
+//! Definitions as old servers (before 1.24) and old files have them, translated as the server translates them; and the
+//! names that the Python client has for some settings.
 
 use serde_json::{Map, Value, json};
 
@@ -24,6 +25,11 @@ impl Definition {
         for property in properties.filter_map(Value::as_object_mut) {
             translate(property, &mut notes);
         }
+        translate_index(value.get_mut("vectorIndexConfig"), &mut notes);
+        let named = value.get_mut("vectorConfig").and_then(Value::as_object_mut);
+        for vector in named.into_iter().flat_map(Map::values_mut) {
+            translate_index(vector.get_mut("vectorIndexConfig"), &mut notes);
+        }
         match notes.is_empty() {
             true => Ok((self.clone(), notes)),
             false => Ok((Definition::parse(value.to_string())?, notes)),
@@ -40,6 +46,32 @@ fn with_first_letter(name: &str, change: fn(&char) -> char) -> String {
     let mut letters = name.chars();
     let first = letters.next().map(|letter| change(&letter));
     first.into_iter().chain(letters).collect()
+}
+
+/// The server ignores the client's names in silence.
+fn translate_index(settings: Option<&mut Value>, notes: &mut Vec<String>) {
+    let Some(Value::Object(settings)) = settings else {
+        return;
+    };
+    for (theirs, ours) in [
+        ("distanceMetric", "distance"),
+        ("internalBitCompression", "bitCompression"),
+    ] {
+        if settings
+            .get(ours)
+            .is_none_or(|it| Some(it) == settings.get(theirs))
+            && let Some(value) = settings.remove(theirs)
+        {
+            settings.insert(ours.to_owned(), value);
+            let note = format!("the setting `{theirs}` has the name `{ours}` on the server");
+            if !notes.contains(&note) {
+                notes.push(note);
+            }
+        }
+    }
+    for inner in settings.values_mut() {
+        translate_index(Some(inner), notes);
+    }
 }
 
 fn translate(property: &mut Map<String, Value>, notes: &mut Vec<String>) {

@@ -159,7 +159,7 @@ const ROWS: &[Row] = &[
         arrived: Some(("TryArt", 1)),
         says: r#""n":1"#,
     },
-    refused("A12-two.json", "", "`TryArt`, `TryAuthor`"),
+    refused("A12-two.json", "--name New", "`TryArt`, `TryAuthor`"),
     refused("A12-list.json", "", "`TryArt`, `TryAuthor`"),
     whole("A12-list.json", "--name TryArt", ONE),
     Row {
@@ -332,7 +332,6 @@ fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
     assert_eq!(compared, 100);
 }
 
-/// A setting that the server does not know is never dropped with exit code 0.
 #[test]
 #[cfg_attr(without_shared, ignore = "needs ../shared")]
 fn definitions_are_created_in_any_shape_and_with_all_settings() {
@@ -340,11 +339,7 @@ fn definitions_are_created_in_any_shape_and_with_all_settings() {
     for (file, code, says) in [
         ("B04-classes1.json", 0, "collection `TryArt` is created"),
         ("B04-name.json", 0, "collection `TryArt` is created"),
-        (
-            "B04-distanceMetric.json",
-            14,
-            "/vectorIndexConfig/distanceMetric",
-        ),
+        ("B04-distanceMetric.json", 0, "has the name `distance`"),
         ("schema.json", 0, "collection `TryArt` is created"),
     ] {
         let world = empty();

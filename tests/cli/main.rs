@@ -17,6 +17,7 @@ mod diff;
 mod dry_runs;
 mod every_flag;
 mod exits;
+mod exports;
 mod files;
 mod foreign;
 mod group_copies;

@@ -206,6 +206,7 @@ impl RestoreArgs {
             renames,
             properties_from: self.properties_from.clone(),
             vector_type,
+            siblings: BTreeSet::new(),
         })
     }
 }

@@ -69,9 +69,13 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     check_one_name(args, &files)?;
     let columns = args.columns()?;
-    for file in &files {
-        let file = &file.display().to_string();
-        let found = options(&session, args, &columns, file, &ends.main.protect);
+    let open = |file: &PathBuf| {
+        let file = file.display().to_string();
+        let all = options_of_all(&session, args, &columns, &file, &ends.main.protect);
+        all.into_iter().map(move |found| (file.clone(), found))
+    };
+    let (files, opened): (Vec<_>, Vec<_>) = files.iter().flat_map(open).unzip();
+    for (file, found) in files.iter().zip(opened) {
         if let Err(error) = &found
             && error.kind() == Kind::Difference
             && let Some(hint) = commands::remedy_for_unreadable(&session, Path::new(file))
@@ -223,25 +227,74 @@ async fn confirm_shrinkage(
     })
 }
 
-/// The name of the archived collection, and what is asked for.
-fn options(
+/// The name of an archived collection, and what is asked for.
+type Opened = Result<(CollectionName, RestoreOptions)>;
+
+/// One entry for a file, or one for each collection of a document with several.
+fn options_of_all(
     session: &Session,
     args: &RestoreArgs,
     columns: &ColumnOptions,
     file: &str,
     protect: &[String],
-) -> Result<(CollectionName, RestoreOptions)> {
+) -> Vec<Opened> {
+    let request = match unopened(session, args, columns, file) {
+        Ok(request) => request,
+        Err(error) => return vec![Err(error)],
+    };
+    let whole = options(session, args, request.clone(), file, protect);
+    let is_one_name = renames(&args.names).iter().any(|(old, _)| old.is_none());
+    if is_one_name
+        || !whole
+            .as_ref()
+            .is_err_and(|it| it.kind() == Kind::Incompatible)
+    {
+        return vec![whole];
+    }
+    let all =
+        match Archive::collections_at(&request.archive, &session.context().policy, &request.told())
+        {
+            Ok(all) if !all.is_empty() => all,
+            _ => return vec![whole],
+        };
+    let one = |name: &CollectionName| {
+        let mut request = request.clone();
+        request.reading.collections = vec![name.clone()];
+        request.columns.siblings = all.iter().filter(|it| *it != name).cloned().collect();
+        options(session, args, request, file, protect)
+            .map_err(|error| error.within(format_args!("collection `{name}`")))
+    };
+    all.iter().map(one).collect()
+}
+
+/// The options that say how a file is read.
+fn unopened(
+    session: &Session,
+    args: &RestoreArgs,
+    columns: &ColumnOptions,
+    file: &str,
+) -> Result<RestoreOptions> {
     let definitions = match &args.schema {
         Some(file) => commands::definitions_in(session, file)?,
         None => Vec::new(),
     };
-    let mut request = RestoreOptions {
-        reading: reading(args, definitions.clone())?,
+    Ok(RestoreOptions {
+        reading: reading(args, definitions)?,
         columns: columns.clone(),
         subset: args.selection.subset.subset(),
         reshape: reshape(&args.definition)?,
         ..RestoreOptions::new(file)
-    };
+    })
+}
+
+fn options(
+    session: &Session,
+    args: &RestoreArgs,
+    mut request: RestoreOptions,
+    file: &str,
+    protect: &[String],
+) -> Opened {
+    let definitions = request.reading.definitions.clone();
     let archive = Archive::open_with(Path::new(file), &session.context().policy, &request.told())?;
     let archived = archive.header().collection.clone();
     let schema =
@@ -259,7 +312,7 @@ fn options(
         tenant_for_all: None,
         ..request.reading.clone()
     };
-    if archive.is_ours() && !(foreign.is_plain() && *columns == ColumnOptions::default()) {
+    if archive.is_ours() && !(foreign.is_plain() && request.columns.is_plain()) {
         return Err(Error::new(
             Kind::Usage,
             format!(

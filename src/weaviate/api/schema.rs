@@ -15,6 +15,15 @@ const DERIVED: [&str; 3] = [
     "trackDefaultQuantization",
 ];
 
+/// Settings that the server leaves out of a definition if they are false.
+const OMITTED_IF_FALSE: [&str; 5] = [
+    "/indexNullState",
+    "/indexPropertyLength",
+    "/indexTimestamps",
+    "/usingBlockMaxWAND",
+    "/asciiFold",
+];
+
 /// The requests that create a collection with the same definition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Creatable {
@@ -306,6 +315,8 @@ fn compare(
             }
         }
         _ if one == two || (is_void(one) && is_void(two)) => {}
+        (Value::Bool(false), Value::Null) | (Value::Null, Value::Bool(false))
+            if OMITTED_IF_FALSE.iter().any(|name| path.ends_with(name)) => {}
         // A class with only named vectors has no member `vectorizer`, which means the same as no module.
         _ if path == "/vectorizer" && is_no_module(one) && is_no_module(two) => {}
         _ => differences.push(SettingDifference {

@@ -312,6 +312,21 @@ fn unquoted_numbers(list: &str) -> Converted {
     list.split('"').enumerate().map(number).collect()
 }
 
+/// The word in a JSON string that stands for a missing value, unless its property is text.
+pub(super) fn word_for_missing(json: &str) -> Option<String> {
+    let text = (json.len() < 16 && json.starts_with('"')).then(|| plain_text(json))?;
+    (is_missing(&text) && !text.trim().is_empty()).then(|| text.trim().to_owned())
+}
+
+/// True if such a word is no value in this property.
+pub(super) fn has_words_for_missing(property: &PropertyType) -> bool {
+    let takes_any = matches!(
+        property.data_type,
+        DataType::Text | DataType::Blob | DataType::BlobHash | DataType::Other(_)
+    );
+    property.is_list || !takes_any
+}
+
 fn is_missing(text: &str) -> bool {
     MISSING
         .iter()

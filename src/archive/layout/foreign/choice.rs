@@ -21,6 +21,10 @@ pub(super) struct Choice {
 pub(super) enum Owner {
     /// Those of the collection, as far as they name no other one.
     Collection,
+    /// Only the objects say that they belong to it. Beside its proper list, they may be deleted or failed ones.
+    ByClass,
+    /// Those of other collections that are restored from the same file.
+    Sibling,
     /// Those of another collection.
     Other(String),
     /// Nobody can say.
@@ -29,11 +33,13 @@ pub(super) enum Owner {
 
 impl Choice {
     /// Finds the collection; refuses a file that leaves several or none to choose from.
-    pub fn of(outline: &Outline, reading: &Reading) -> Result<Self> {
-        let archived = outline.schema.as_deref().filter(|schema| *schema != "null");
-        let archived = archived.map(Definition::all_in).transpose()?;
-        let named = named_collections(outline);
-        match archived.unwrap_or_default() {
+    pub fn of(outline: &Outline, reading: &Reading, has_siblings: bool) -> Result<Self> {
+        let mut named = named_collections(outline);
+        if has_siblings {
+            // The first pass has left out their objects, and this one may have none.
+            named = reading.collections.iter().cloned().collect();
+        }
+        match definitions_in(outline)? {
             all if all.is_empty() => without_definition(outline, reading, &named),
             all => {
                 let (definition, notes) = choose(all, reading, &named)?.translated()?;
@@ -45,6 +51,49 @@ impl Choice {
             }
         }
     }
+}
+
+fn definitions_in(outline: &Outline) -> Result<Vec<Definition>> {
+    let schema = outline.schema.as_deref().filter(|schema| *schema != "null");
+    schema.map_or(Ok(Vec::new()), Definition::all_in)
+}
+
+/// All collections of a file with several, of which the user has chosen none. Empty if the owner of an object is unclear.
+pub(super) fn all_collections(
+    outline: &Outline,
+    reading: &Reading,
+) -> Result<BTreeSet<CollectionName>> {
+    let names = |all: &[Definition]| {
+        all.iter()
+            .map(Definition::name)
+            .collect::<Result<BTreeSet<_>>>()
+    };
+    let (mut all, given) = (
+        names(&definitions_in(outline)?)?,
+        names(&reading.definitions)?,
+    );
+    if all.is_empty() {
+        all = named_collections(outline);
+    }
+    let is_clear = |list: &List| {
+        let name = name_of(list);
+        list.findings.are_all_classed()
+            || !is_general(list)
+                && list
+                    .findings
+                    .classes
+                    .names()
+                    .all(|it| Some(it) == name.as_ref())
+    };
+    let is_defined = given.is_empty() || all.is_subset(&given);
+    if Choice::of(outline, reading, false).is_ok()
+        || all.len() < 2
+        || !is_defined
+        || !outline.lists.iter().all(is_clear)
+    {
+        all.clear();
+    }
+    Ok(all)
 }
 
 /// The collection to be taken out of several.
@@ -129,7 +178,7 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
     {
         match &list.path[..] {
             [] => {}
-            [name] if LISTS.contains(&name.as_str()) => {}
+            _ if is_general(list) || list.findings.are_all_classed() => {}
             // A list such as `result.rows` is not named after a collection.
             [.., parent, name] if LISTS.contains(&name.as_str()) && parent != "collections" => {}
             [.., name] => {
@@ -142,17 +191,35 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
     named
 }
 
-/// Whose objects `list` has, if those of `own` are wanted.
-pub(super) fn owner(list: &List, own: &CollectionName) -> Owner {
+/// True for a list such as `objects`, whose name says nothing about a collection.
+fn is_general(list: &List) -> bool {
     match &list.path[..] {
-        [] => Owner::Collection,
-        [name] if LISTS.contains(&name.as_str()) => Owner::Collection,
-        [.., name] => match CollectionName::parse(name) {
-            Ok(name) if name == *own => Owner::Collection,
-            Ok(name) if list.path.len() > 1 && LISTS.contains(&list.path[0].as_str()) => {
-                Owner::Other(name.to_string())
-            }
-            _ => Owner::Unknown,
-        },
+        [name] => LISTS.contains(&name.as_str()),
+        path => path.is_empty(),
+    }
+}
+
+fn name_of(list: &List) -> Option<CollectionName> {
+    CollectionName::parse(list.path.last()?).ok()
+}
+
+/// Whose objects `list` has, if those of `own` are wanted. Their `class` counts before the name of the list.
+pub(super) fn owner(
+    list: &List,
+    own: &CollectionName,
+    siblings: &BTreeSet<CollectionName>,
+) -> Owner {
+    let findings = &list.findings;
+    let is_classed = findings.recognised > 0 && findings.are_all_classed();
+    match name_of(list) {
+        _ if is_general(list) => Owner::Collection,
+        Some(name) if name == *own => Owner::Collection,
+        _ if is_classed && findings.classes.names().any(|it| it == own) => Owner::ByClass,
+        _ if findings.objects == 0 => Owner::Sibling,
+        Some(name) if siblings.contains(&name) => Owner::Sibling,
+        Some(name) if list.path.len() > 1 && LISTS.contains(&list.path[0].as_str()) => {
+            Owner::Other(name.to_string())
+        }
+        _ => Owner::Unknown,
     }
 }

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use super::cells::{Conversion, Origin};
+use super::cells::{Conversion, Origin, word_for_missing};
 use super::columns::Columns;
 use super::dates;
 use super::mapping::{Context, Mapping, Target};
@@ -14,8 +14,9 @@ use super::values::{
     Line, MAX_COLUMNS, Member, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
     number, replace_bare_numbers, too_many_columns, vector_refusal,
 };
+use crate::archive::wrong_class::class_of;
 use crate::error::{Error, Kind, Result};
-use crate::model::{DataType, ObjectId};
+use crate::model::{CollectionName, DataType, ObjectId};
 
 /// The maximum length of the name of a column, in bytes.
 const MAX_NAME: usize = 1_000;
@@ -93,6 +94,8 @@ pub(super) struct Converted<'a> {
     pub lacks_id: bool,
     /// True if it has no id, and gets one that is derived from its values.
     pub has_invented_id: bool,
+    /// Its words for missing values, each after its property; `None` for a vector. Only the first pass gets them.
+    pub missing: Vec<(Option<String>, String)>,
 }
 
 /// Makes lines of objects.
@@ -143,6 +146,16 @@ impl Converter {
         self.without_bare_numbers(row, seen).ok_or(error)
     }
 
+    /// True if the object belongs to another collection that is restored from the same file.
+    pub fn is_of_sibling(&self, row: &Row) -> bool {
+        let siblings = &self.mapping.told.columns.siblings;
+        let class = || {
+            let class = class_of(&self.convert(row, None).ok()?.line).ok()??;
+            CollectionName::parse(&class).ok()
+        };
+        !siblings.is_empty() && class().is_some_and(|it| siblings.contains(&it))
+    }
+
     /// An object with `NaN` or `Infinity`, which are no JSON, cannot be restored; its key is read all the same.
     fn without_bare_numbers<'a>(
         &self,
@@ -174,8 +187,13 @@ impl Converter {
             || reading.id_column.is_some()
             || reading.vector_column.is_some()
             || reading.flat && !has("properties")
-            || *columns != Default::default();
+            || !columns.is_plain();
+        let may_repeat_vector = self.converts
+            && self.mapping.has_one_kind_of_vectors
+            && has("vector")
+            && has("vectors");
         !changes_all
+            && !may_repeat_vector
             && has("id")
             && members.iter().all(|(name, value)| match &**name {
                 "id" => is_uuid(value),
@@ -248,7 +266,11 @@ impl Converter {
             is_recognised: parts.id.is_some() || context.has_properties,
             lacks_id,
             has_invented_id,
+            missing: Vec::new(),
         };
+        if seen.is_some() && !self.is_trusted(row, conversion) {
+            converted.missing = parts.words_for_missing();
+        }
         let mut line = Line::default();
         if let Ok(properties) = &properties
             && !row.origin.is_table()
@@ -388,6 +410,14 @@ impl Converter {
         )
     }
 
+    /// What a server wrote for its own definition is judged by the server.
+    fn is_trusted(&self, row: &Row, conversion: Conversion) -> bool {
+        row.origin == Origin::Server
+            || row.origin == Origin::Json
+                && conversion.is_of_server
+                && self.mapping.told.reading.definitions.is_empty()
+    }
+
     /// All properties as one JSON object, or why the object cannot be restored.
     fn properties(
         &self,
@@ -395,11 +425,7 @@ impl Converter {
         parts: &Parts<'_>,
         conversion: Conversion,
     ) -> Result<String, String> {
-        // What a server wrote for its own definition is judged by the server.
-        let is_trusted = row.origin == Origin::Server
-            || row.origin == Origin::Json
-                && conversion.is_of_server
-                && self.mapping.told.reading.definitions.is_empty();
+        let is_trusted = self.is_trusted(row, conversion);
         let (mut all, mut names) = (Line::default(), BTreeSet::new());
         for ((column, value), name) in &parts.properties {
             if !names.insert(name) {
@@ -477,13 +503,35 @@ impl Converter {
             && let Some(at) = vectors.iter().position(|(name, _)| name == "default")
         {
             let (_, vector) = vectors.remove(at);
-            if unnamed.as_ref().is_some_and(|other| *other != vector) {
+            if unnamed
+                .as_ref()
+                .is_some_and(|other| other != "null" && !is_same_vector(other, &vector))
+            {
                 return Err(Error::new(
                     Kind::Incompatible,
                     "it has two different vectors without a name",
                 ));
             }
             unnamed = Some(vector);
+        }
+        // Some programs repeat one of the named vectors without its name.
+        if self.mapping.has_one_kind_of_vectors
+            && !self.mapping.named_vectors.is_empty()
+            && let Some(vector) = unnamed
+                .as_deref()
+                .filter(|it| !matches!(*it, "null" | "[]"))
+        {
+            if vectors
+                .iter()
+                .any(|(_, named)| is_same_vector(named, vector))
+            {
+                unnamed = None;
+            } else if vectors.iter().any(|(name, _)| name == "default") {
+                return Ok(Some(row.refusal(
+                    &parts.vector_column,
+                    "it differs from the vector `default`",
+                )));
+            }
         }
         line.raw("vector", unnamed.as_deref());
         if !vectors.is_empty() {
@@ -497,7 +545,33 @@ impl Converter {
     }
 }
 
+/// True if two vectors have the same numbers, however these are spelled.
+fn is_same_vector(one: &str, two: &str) -> bool {
+    let flat = |text| {
+        serde_json::from_str::<Vec<f32>>(text)
+            .ok()
+            .map(|it| vec![it])
+    };
+    let rows = |text| flat(text).or_else(|| serde_json::from_str(text).ok());
+    one == two || rows(one).is_some_and(|it| Some(it) == rows(two))
+}
+
 impl<'a> Parts<'a> {
+    fn words_for_missing(&self) -> Vec<(Option<String>, String)> {
+        let properties = self
+            .properties
+            .iter()
+            .map(|((_, value), name)| (Some(name), *value));
+        let vectors = self
+            .vectors
+            .iter()
+            .map(|(_, value)| *value)
+            .chain(self.vector);
+        let all = properties.chain(vectors.map(|value| (None, value)));
+        all.filter_map(|(name, value)| word_for_missing(value).map(|word| (name.cloned(), word)))
+            .collect()
+    }
+
     /// Keeps a member. Another value for the same thing has no place, and is reported.
     fn put(&mut self, place: fn(&mut Self) -> &mut Option<&'a str>, name: &str, value: &'a str) {
         match place(self).replace(value) {

@@ -29,6 +29,8 @@ pub(super) struct File {
     pub syntax: Syntax,
     pub codec: Codec,
     length: u64,
+    /// Its path in the folder that is read.
+    name: String,
 }
 
 impl File {
@@ -79,6 +81,7 @@ impl File {
             _ => Syntax::Json,
         };
         Ok(File {
+            name: at.key.rsplit('/').next().unwrap_or_default().to_owned(),
             at,
             syntax,
             codec,
@@ -86,8 +89,15 @@ impl File {
         })
     }
 
+    pub fn named(self, name: &str) -> Self {
+        File {
+            name: name.to_owned(),
+            ..self
+        }
+    }
+
     pub fn name(&self) -> &str {
-        self.at.key.rsplit('/').next().unwrap_or_default()
+        &self.name
     }
 }
 

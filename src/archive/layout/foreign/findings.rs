@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::cells::has_words_for_missing;
 use super::columns::{Advice, Columns};
 use super::convert::{Converter, Row};
-use super::values::beginning;
+use super::mapping::Mapping;
+use super::values::{MAX_COLUMNS, beginning};
 use crate::archive::wrong_class::Classes;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -39,6 +41,8 @@ pub(super) struct Findings {
     first_invented: Option<String>,
     /// Members without a meaning, with the number of objects that have them.
     unknown: BTreeMap<String, u64>,
+    /// The words for missing values in each property, or in vectors: their number, and the first with its place.
+    missing: BTreeMap<Option<String>, (u64, String)>,
     /// The collections that they name.
     pub classes: Classes,
     pub columns: Columns,
@@ -76,6 +80,12 @@ impl Findings {
             self.invented += 1;
             self.first_invented.get_or_insert_with(|| row.place());
         }
+        for (name, word) in converted.missing {
+            if self.missing.len() < MAX_COLUMNS || self.missing.contains_key(&name) {
+                let first = || (0, format!("`{word}` in {}", row.place()));
+                self.missing.entry(name).or_insert_with(first).0 += 1;
+            }
+        }
         for name in converted.unknown {
             if self.unknown.len() < MAX_NAMES || self.unknown.contains_key(&name) {
                 *self.unknown.entry(name).or_default() += 1;
@@ -103,6 +113,9 @@ impl Findings {
         self.failure = self.failure.take().or(other.failure);
         self.classes.join(other.classes);
         self.columns.join(other.columns);
+        for (name, (count, first)) in other.missing {
+            self.missing.entry(name).or_insert((0, first)).0 += count;
+        }
         for (name, count) in other.unknown {
             *self.unknown.entry(name).or_default() += count;
         }
@@ -169,6 +182,36 @@ impl Findings {
             "the id is empty in {}, first in {first}; --derive-ids derives it from the other values",
             counted(self.invented, "object")
         ))
+    }
+
+    /// Counts the cells with a word such as `n/a`. The first pass may not have known the types of their properties.
+    pub fn read_as_empty(&self, mapping: &Mapping) -> Option<String> {
+        let is_emptied = |name: &str| {
+            mapping.is_selected(name) && mapping.property(name).is_some_and(has_words_for_missing)
+        };
+        let all = Vec::from_iter(
+            self.missing
+                .iter()
+                .filter(|(name, _)| name.as_deref().is_none_or(is_emptied)),
+        );
+        let (_, (_, first)) = all.first()?;
+        let named = all.iter().take(NAMED).map(|(name, (count, _))| {
+            format!(
+                "`{}` ({count})",
+                beginning(name.as_deref().unwrap_or("vector"))
+            )
+        });
+        let named = Vec::from_iter(named.chain((all.len() > NAMED).then(|| "others".to_owned())));
+        let cells = counted(all.iter().map(|(_, (count, _))| count).sum(), "cell");
+        Some(format!(
+            "{cells} read as empty, such as {first}: {}",
+            named.join(", ")
+        ))
+    }
+
+    /// True if every object names its collection.
+    pub fn are_all_classed(&self) -> bool {
+        self.classes.count() == self.objects
     }
 
     /// Why not all of them come back.

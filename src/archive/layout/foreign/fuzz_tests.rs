@@ -53,6 +53,7 @@ fn reader(name: &'static str) -> impl FnMut(&[u8]) -> bool {
                 vector_column: name_if(5, "ns"),
             },
             columns: ColumnOptions {
+                siblings: Default::default(),
                 renames: name_if(6, "t").into_iter().zip(["ts".to_owned()]).collect(),
                 properties_from: name_if(7, "o"),
                 vector_type: has(5).then_some(VectorType::F16),

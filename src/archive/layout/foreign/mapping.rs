@@ -63,6 +63,8 @@ pub(super) struct Mapping {
     /// These names, by their spelling in lower case.
     folded: BTreeMap<String, String>,
     pub named_vectors: BTreeSet<String>,
+    /// True if the definition is known, and does not have both an unnamed vector and named ones.
+    pub has_one_kind_of_vectors: bool,
     has_tenants: bool,
     /// The collections that the user names.
     collections: BTreeSet<CollectionName>,
@@ -73,6 +75,7 @@ impl Mapping {
     pub fn new(told: &Told, own: Option<&Definition>) -> Result<Self> {
         let reading = &told.reading;
         let mut collections = BTreeSet::from_iter(reading.collections.iter().cloned());
+        collections.extend(told.columns.siblings.iter().cloned());
         let name = own.map(Definition::name).transpose()?;
         let name = name.as_ref().or(reading.collections.first());
         let mut given = None;
@@ -104,6 +107,9 @@ impl Mapping {
                 .map(|name| (name.to_lowercase(), name.clone()))
                 .collect(),
             properties,
+            has_one_kind_of_vectors: vectors
+                .as_ref()
+                .is_some_and(|it| it.named.is_empty() || !it.has_legacy),
             named_vectors: vectors.into_iter().flat_map(|it| it.named).collect(),
             has_tenants: given.or(own).map(Definition::has_tenants).transpose()? == Some(true),
             collections,

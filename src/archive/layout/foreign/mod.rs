@@ -14,6 +14,7 @@ mod dates;
 mod export;
 mod files;
 mod findings;
+mod folder;
 #[cfg(test)]
 mod fuzz_tests;
 mod hash;
@@ -27,6 +28,7 @@ mod table;
 mod text;
 mod values;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -38,6 +40,7 @@ pub(in crate::archive) use export::METADATA as EXPORT_METADATA;
 pub(in crate::archive) use export::collections as exported;
 use files::Syntax;
 use findings::Findings;
+pub(in crate::archive) use folder::is_data_set;
 use mapping::Mapping;
 use outline::{Outline, Place};
 pub use reading::Reading;
@@ -165,7 +168,8 @@ impl Survey {
         if let Sort::Export(export) = &source.sort {
             outline.class = Some(export.collection.clone());
         }
-        let choice = Choice::of(&outline, &told.reading)?;
+        let siblings = &told.columns.siblings;
+        let choice = Choice::of(&outline, &told.reading, !siblings.is_empty())?;
         let mut foreign = Foreign {
             lacks_definition: choice.lacks_definition,
             notes: choice.notes,
@@ -183,7 +187,8 @@ impl Survey {
             doubts.clone_from(&export.doubts);
             foreign.take_shards(export);
         }
-        let (places, mut findings) = take_lists(&mut outline, &header.collection, &mut doubts)?;
+        let (places, mut findings, total) =
+            take_lists(&mut outline, &header.collection, siblings, &mut doubts)?;
         if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
             let message =
                 "this is not an archive: it has neither a definition nor a list of objects";
@@ -200,10 +205,7 @@ impl Survey {
         if findings.columns.has_ids(&mapping) {
             foreign.notes.extend(findings.invented_ids());
         }
-        if !foreign.lacks_definition
-            && findings.flat == 0
-            && told.columns == ColumnOptions::default()
-        {
+        if !foreign.lacks_definition && findings.flat == 0 && told.columns.is_plain() {
             columns.lines.clear();
         }
         match &source.sort {
@@ -222,6 +224,19 @@ impl Survey {
             }
             _ => {}
         }
+        let paths = source
+            .files
+            .all
+            .iter()
+            .filter_map(|it| it.name().rsplit_once('/'));
+        let folders = BTreeSet::from_iter(paths.map(|(folder, _)| folder.to_owned()));
+        if folders.len() > 1 {
+            let folders = values::some_of(folders.iter());
+            foreign.notes.push(format!(
+                "the tables of these folders are read as one: {folders}"
+            ));
+        }
+        foreign.notes.extend(findings.read_as_empty(&mapping));
         if !passed_over.is_empty() {
             doubts.push(format!(
                 "not restored: the rows of {}; a table in a folder is not hidden, and its name ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by itself with --merge",
@@ -244,11 +259,11 @@ impl Survey {
         doubts.extend(outline.next_page.iter().map(|member| {
             format!("the file is one page of a longer reply: its `{member}` says that more objects follow")
         }));
-        doubts.extend(miscount(&outline, &header, findings.objects));
+        doubts.extend(miscount(&outline, &header, total));
         doubts.extend(findings.doubt());
         // An empty list in a document with a definition is an empty collection; an empty table may be a mistake.
         let is_empty = places.is_empty() || findings.objects == 0 && foreign.lacks_definition;
-        if header.contents == Contents::Full && is_empty {
+        if header.contents == Contents::Full && is_empty && total == 0 {
             doubts.push("the document has no objects".to_owned());
         }
         if !is_ours {
@@ -303,17 +318,30 @@ impl Survey {
     }
 }
 
-/// The lists that hold the objects of `own`. Refuses a file in which objects lie where nobody looks for them.
+/// The lists that hold the objects of `own`, and their number together with those of its `siblings`. Refuses a file in
+/// which objects lie where nobody looks for them.
 fn take_lists(
     outline: &mut Outline,
     own: &CollectionName,
+    siblings: &BTreeSet<CollectionName>,
     doubts: &mut Vec<String>,
-) -> Result<(Vec<Place>, Findings)> {
+) -> Result<(Vec<Place>, Findings, u64)> {
     let (mut places, mut findings, mut elsewhere) = (Vec::new(), Findings::default(), Vec::new());
+    let is_proper = |list| owner(list, own, siblings) == Owner::Collection;
+    let has_proper_list = outline
+        .lists
+        .iter()
+        .any(|it| it.findings.objects > 0 && is_proper(it));
+    let mut total = 0;
     for list in std::mem::take(&mut outline.lists) {
         let (count, path) = (list.place.count, list.path.join("."));
-        match owner(&list, own) {
-            Owner::Collection => {
+        match owner(&list, own, siblings) {
+            Owner::ByClass if has_proper_list => {
+                elsewhere.push(format!("`{path}` ({})", counted(count, "object")))
+            }
+            Owner::Sibling => total += count,
+            Owner::Collection | Owner::ByClass => {
+                total += count;
                 places.push(list.place);
                 findings.join(list.findings);
             }
@@ -334,7 +362,7 @@ fn take_lists(
             Owner::Other(_) | Owner::Unknown => {}
         }
     }
-    if findings.objects == 0 && !(elsewhere.is_empty() && outline.unknown.is_empty()) {
+    if total == 0 && !(elsewhere.is_empty() && outline.unknown.is_empty()) {
         elsewhere.append(&mut outline.unknown);
         return Err(Error::new(
             Kind::Incompatible,
@@ -350,7 +378,7 @@ fn take_lists(
     if !elsewhere.is_empty() {
         doubts.push(format!("not restored: {}", elsewhere.join(", ")));
     }
-    Ok((places, findings))
+    Ok((places, findings, total))
 }
 
 /// A count is all the integrity that such a document may have.
@@ -414,6 +442,14 @@ impl Foreign {
 /// Opens a document that another program wrote. One that was ours and no longer has our layout is refused.
 pub(in crate::archive) fn open_document(at: &Location, told: &Told) -> Result<Found> {
     found(FirstPass::of(at, told)?, told)
+}
+
+/// The collections of a document that has several, if they can be restored together; otherwise none.
+pub(in crate::archive) fn collections_in(
+    at: &Location,
+    told: &Told,
+) -> Result<BTreeSet<CollectionName>> {
+    choice::all_collections(&FirstPass::of(at, told)?.outline, &told.reading)
 }
 
 fn found(pass: FirstPass, told: &Told) -> Result<Found> {
@@ -518,6 +554,16 @@ impl Objects {
 
     /// Reads the next object; false once all were read.
     fn next(&mut self) -> Result<bool> {
+        while self.next_row()? {
+            if !self.converter.is_of_sibling(&self.row) {
+                self.ordinal += 1;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn next_row(&mut self) -> Result<bool> {
         let place = loop {
             let Some(place) = self.places.get(self.list) else {
                 return Ok(false);
@@ -541,7 +587,6 @@ impl Objects {
             ));
         }
         self.done += 1;
-        self.ordinal += 1;
         Ok(true)
     }
 

@@ -58,7 +58,7 @@ pub(super) struct Place {
     /// Where its first object begins, in bytes of text.
     pub start: u64,
     pub shape: Shape,
-    /// How many objects it has.
+    /// How many objects it has, of all collections.
     pub count: u64,
 }
 
@@ -307,7 +307,9 @@ impl List {
     }
 
     fn add(&mut self, converter: &Converter, row: &Row) {
-        self.findings.add(converter, row);
+        if !converter.is_of_sibling(row) {
+            self.findings.add(converter, row);
+        }
         self.place.count += 1;
     }
 }

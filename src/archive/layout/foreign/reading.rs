@@ -70,6 +70,16 @@ pub(crate) struct ColumnOptions {
     pub properties_from: Option<String>,
     /// How bytes are read as a vector; without it as f32.
     pub vector_type: Option<VectorType>,
+    /// If all collections of the file are restored together: the others, beside the one that the [`Reading`] names.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub siblings: BTreeSet<CollectionName>,
+}
+
+impl ColumnOptions {
+    /// True if the user says nothing about columns.
+    pub fn is_plain(&self) -> bool {
+        self.renames.is_empty() && self.properties_from.is_none() && self.vector_type.is_none()
+    }
 }
 
 /// Everything that the user says about a file.

@@ -8,11 +8,12 @@ use super::by_columns::{self, ByColumns};
 use super::cells::Origin;
 use super::convert::Row;
 use super::export::Export;
-use super::files::{File, Files, Syntax, TABLES, is_server_backup, server_backup};
+use super::files::{File, Files, Syntax};
+use super::folder::tables_in;
 use super::reading::Told;
 use super::table::{self, Table};
 use super::text::{Shape, Text, next_object};
-use super::values::{MAX_COLUMNS, some_of, too_many_columns};
+use super::values::{MAX_COLUMNS, too_many_columns};
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::ForeignReader;
@@ -41,7 +42,8 @@ impl Source {
         let (keys, sort) = if let Some(export) = Export::find(at)? {
             (export.files.clone(), Sort::Export(export))
         } else if at.storage.is_folder(&at.key)? {
-            tables_in(at)?
+            let (tables, others) = tables_in(at)?;
+            (tables, Sort::Folder(others))
         } else {
             let file = File::of(at.clone(), told)?;
             return Ok(Source {
@@ -50,8 +52,9 @@ impl Source {
             });
         };
         let file = |key: &String| {
-            let name = key.rsplit('/').next().unwrap_or_default();
-            File::of(Location::new(&at.storage, key), told)
+            let name = key.strip_prefix(&at.within("")).unwrap_or(key);
+            let file = File::of(Location::new(&at.storage, key), told);
+            file.map(|it| it.named(name))
                 .map_err(|error| error.within(format_args!("`{name}`")))
         };
         let files = Files::new(keys.iter().map(file).collect::<Result<_>>()?);
@@ -168,54 +171,6 @@ impl Source {
             BufReader::with_capacity(64 << 10, input),
         )
     }
-}
-
-/// True for what programs put beside their tables, such as `_SUCCESS`, `.a.csv.crc` and `._a.csv`.
-fn is_mark(name: &str, extension: &str) -> bool {
-    name.starts_with("._")
-        || name.starts_with('.') && !TABLES.contains(&extension)
-        || name.starts_with('_') && extension.is_empty()
-}
-
-/// The tables in a folder.
-fn tables_in(at: &Location) -> Result<(Vec<String>, Sort)> {
-    let (mut tables, mut others, mut folders) = (Vec::new(), Vec::new(), Vec::new());
-    for (name, _) in at.storage.list(&at.key)? {
-        let key = at.within(&name);
-        match table::extension(&name).as_str() {
-            extension if is_mark(&name, extension) => {}
-            _ if at.storage.is_folder(&key)? => folders.push(name),
-            _ if name.starts_with('.') => others.push(name),
-            extension if TABLES.contains(&extension) => tables.push(key),
-            _ => others.push(name),
-        }
-    }
-    if tables.is_empty() && others.iter().any(|name| is_server_backup(name)) {
-        return Err(server_backup("the folder is"));
-    }
-    if tables.is_empty() && folders.iter().any(|name| name.contains('=')) {
-        let message = format!(
-            "the folder is a partitioned table: {}",
-            some_of(folders.iter())
-        );
-        return Err(Error::new(Kind::Incompatible, message).with_hint(
-            "export the table without partitions; or with the partition columns in its files, and restore one folder after another, from the second one on with --merge",
-        ));
-    }
-    if tables.is_empty() {
-        let message = "the folder is not an archive: it has no `metadata.json`";
-        return Err(Error::new(Kind::Incompatible, message));
-    }
-    if !folders.is_empty() {
-        let message = format!(
-            "the folder has tables and other folders: {}",
-            some_of(folders.iter())
-        );
-        return Err(Error::new(Kind::Incompatible, message)
-            .with_hint("put the tables into a folder of their own"));
-    }
-    tables.sort();
-    Ok((tables, Sort::Folder(others)))
 }
 
 /// The rows of one or several tables, one file after another.

@@ -1,0 +1,150 @@
+//! Finds the tables in a folder. A data set has them in subfolders, beside a file that describes it.
+
+use super::export::METADATA;
+use super::files::{TABLES, is_server_backup, server_backup};
+use super::table::extension;
+use super::values::some_of;
+use crate::archive::layout::Location;
+use crate::error::{Error, Kind, Result};
+
+/// A link to a folder may lead in a circle.
+const MAX_DEPTH: usize = 4;
+
+/// What a server has in its `PERSISTENCE_DATA_PATH`, and in the folder of a shard.
+const OF_SERVERS: [&str; 5] = [
+    "schema.db",
+    "classifications.db",
+    "modules.db",
+    "raft.db",
+    "indexcount",
+];
+
+/// Names that show tables which only their own program can read: some are deleted, or others are missing.
+const OF_MANAGED_TABLES: [&str; 6] = [
+    "objects",
+    "objects.parquet",
+    METADATA,
+    "_delta_log",
+    ".hoodie",
+    "version-hint.text",
+];
+
+/// The entries of one folder, with their paths from the folder that the user has named.
+#[derive(Default)]
+struct Entries {
+    tables: Vec<String>,
+    others: Vec<String>,
+    folders: Vec<String>,
+    is_managed: bool,
+}
+
+impl Entries {
+    /// `prefix` is empty, or ends with a slash.
+    fn of(at: &Location, prefix: &str) -> Result<Self> {
+        let (mut found, mut is_of_server) = (Entries::default(), false);
+        for (name, _) in at.storage.list(at.within(prefix).trim_end_matches('/'))? {
+            let path = format!("{prefix}{name}");
+            is_of_server |= OF_SERVERS.contains(&name.as_str());
+            found.is_managed |= OF_MANAGED_TABLES.contains(&name.as_str())
+                || path.starts_with("metadata/") && name.ends_with(".metadata.json");
+            match extension(&name).as_str() {
+                extension if is_mark(&name, extension) => {}
+                _ if at.storage.is_folder(&at.within(&path))? => found.folders.push(path),
+                _ if name.starts_with('.') => found.others.push(path),
+                extension if TABLES.contains(&extension) => found.tables.push(path),
+                _ => found.others.push(path),
+            }
+        }
+        if !found.tables.is_empty() {
+            return Ok(found);
+        }
+        if is_of_server {
+            return Err(refusal("this is the data folder of a Weaviate server, which only a server can read").with_hint(
+                "start a server of the same version on a copy of it (PERSISTENCE_DATA_PATH, with the same CLUSTER_HOSTNAME), then run `col backup` or `col copy`",
+            ));
+        }
+        if found.others.iter().any(|name| is_server_backup(name)) {
+            return Err(server_backup("the folder is"));
+        }
+        if found.folders.iter().any(|name| name.contains('=')) {
+            let message = format!(
+                "the folder is a partitioned table: {}",
+                some_of(found.folders.iter())
+            );
+            return Err(refusal(&message).with_hint(
+                "export the table without partitions; or with the partition columns in its files, and restore one folder after another, from the second one on with --merge",
+            ));
+        }
+        Ok(found)
+    }
+
+    /// Replaces the folders by what is in them.
+    fn descend(&mut self, at: &Location) -> Result<()> {
+        while !self.is_managed
+            && let Some(folder) = self
+                .folders
+                .pop_if(|it| it.matches('/').count() < MAX_DEPTH && !it.contains('='))
+        {
+            let below = Entries::of(at, &format!("{folder}/"))?;
+            self.tables.extend(below.tables);
+            self.others.extend(below.others);
+            self.folders.extend(below.folders);
+            self.is_managed = below.is_managed;
+        }
+        if self.is_managed {
+            self.tables.clear();
+        }
+        Ok(())
+    }
+}
+
+/// True for what programs put beside their tables, such as `_SUCCESS`, `.a.csv.crc` and `._a.csv`.
+fn is_mark(name: &str, extension: &str) -> bool {
+    name.starts_with("._")
+        || name.starts_with('.') && !TABLES.contains(&extension)
+        || name.starts_with('_') && extension.is_empty()
+}
+
+/// The keys of the tables in order, and the paths of the other files.
+pub(super) fn tables_in(at: &Location) -> Result<(Vec<String>, Vec<String>)> {
+    let mut found = Entries::of(at, "")?;
+    let is_metadata = |name: &String| {
+        matches!(
+            extension(name).as_str(),
+            "json" | "yaml" | "yml" | "toml" | "md"
+        )
+    };
+    if found.tables.is_empty() && found.others.iter().any(is_metadata) {
+        found.descend(at)?;
+    }
+    if found.tables.is_empty() {
+        return Err(refusal(
+            "the folder is not an archive: it has no `metadata.json`",
+        ));
+    }
+    if !found.folders.is_empty() {
+        let message = format!(
+            "the folder has tables and other folders: {}",
+            some_of(found.folders.iter())
+        );
+        return Err(refusal(&message).with_hint("put the tables into a folder of their own"));
+    }
+    found.tables.sort();
+    Ok((
+        found.tables.iter().map(|it| at.within(it)).collect(),
+        found.others,
+    ))
+}
+
+/// True if a folder whose `metadata.json` is not ours has tables, and is no damaged archive.
+pub(in crate::archive) fn is_data_set(at: &Location) -> Result<bool> {
+    match tables_in(at) {
+        Ok(_) => Ok(!at.storage.exists(&at.within("manifest.json"))?),
+        Err(error) if error.kind() == Kind::Incompatible => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+fn refusal(message: &str) -> Error {
+    Error::new(Kind::Incompatible, message)
+}
