@@ -11,6 +11,7 @@ use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::{Definitions, Member};
 use crate::commands::copy::request::CATCH_UP;
+use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReplicaCheck;
 use crate::commands::live::handle::Fields;
@@ -113,7 +114,7 @@ impl Member<'_> {
         }
         tenants.count_in(&mut changes);
         if facts.caught_up().is_none() {
-            changes.gone = self.gone(&self.rejected(facts)?, &tenants.deleted).await?;
+            changes.gone = self.gone(&self.rejected(facts)?, &tenants).await?;
         }
         Ok(changes)
     }
@@ -167,7 +168,7 @@ impl Member<'_> {
     }
 
     /// The number of rejected objects that were deleted from the source. If there are many, they are not looked up.
-    async fn gone(&self, rejected: &BTreeSet<Key>, deleted_tenants: &[String]) -> Result<u64> {
+    async fn gone(&self, rejected: &BTreeSet<Key>, tenants: &SourceTenants) -> Result<u64> {
         let mut gone = 0;
         for key in rejected.iter().take(MAX_LOOKED_UP) {
             let key = match self.request.tenant_for_all {
@@ -175,8 +176,11 @@ impl Member<'_> {
                 None => key,
             };
             let there = self.source.has_object(&self.request.collection, key);
+            // A request for an object of an inactive tenant would fail, or activate it.
+            let is_active = tenants.active.binary_search(&key.tenant).is_ok();
             gone += u64::from(
-                deleted_tenants.iter().any(|it| it == key.tenant.as_str()) || !there.await?,
+                tenants.deleted.iter().any(|it| it == key.tenant.as_str())
+                    || is_active && !there.await?,
             );
         }
         Ok(gone)
