@@ -63,10 +63,11 @@ impl Client {
         }
     }
 
-    /// True if a time of the server's clock is certainly later than one of ours. The server tells its time in whole
+    /// True if a time of the server's clock is later than one of ours. The server tells its time in whole
     /// seconds, so a close case waits for its next second.
     async fn is_later(&self, theirs: i64, ours: i64) -> Result<bool> {
         let (began, distance) = (Instant::now(), theirs.saturating_sub(ours));
+        let mut may_agree = true;
         while began.elapsed() < Duration::from_millis(1_100) {
             let asked = Timestamp::now().as_millisecond();
             let Some(second) = self.server_time().await? else {
@@ -77,8 +78,9 @@ impl Client {
             if !ahead.contains(&distance) || ahead.contains(&0) && distance <= 0 {
                 return Ok(distance >= ahead.end);
             }
+            may_agree &= ahead.contains(&0);
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        Ok(false)
+        Ok(may_agree)
     }
 }
