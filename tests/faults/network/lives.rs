@@ -89,7 +89,7 @@ async fn a_backup_of_a_recreated_collection_is_not_resumed_without_shard_names()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_of_a_recreated_collection_fails_even_without_shard_names() {
+async fn a_backup_starts_over_if_its_collection_is_recreated_with_the_same_ids() {
     for fixture in [without_shards().await, with_tenants().await] {
         let store = fixture.sandbox.store().clone();
         let seen = std::sync::atomic::AtomicU64::new(0);
@@ -99,10 +99,9 @@ async fn a_backup_of_a_recreated_collection_fails_even_without_shard_names() {
                 tokio::task::block_in_place(|| recreate_collection(&store));
             }
         });
-        let error = fixture.back_up().await.unwrap_err();
-        says(&error, Kind::Mismatch, "cannot be identified");
-        let error = fixture.back_up().await.unwrap_err();
-        says(&error, Kind::Mismatch, "cannot be identified");
+        let saved = fixture.back_up().await.unwrap();
+        assert_eq!((saved.exit_code, saved.tally.accepted), (0, OBJECTS as u64));
+        fixture.assert_archived(&saved, &[], "read again").await;
     }
 }
 
