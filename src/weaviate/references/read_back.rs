@@ -26,17 +26,21 @@ impl ReferenceSink {
             .filter(|object| matches!(object.state, State::Unproven | State::Unseen))
             .collect();
         unproven.sort_by(|one, two| one.links.key.cmp(&two.links.key));
-        let mut rest = &mut unproven[..];
+        let (mut rest, mut least) = (&mut unproven[..], 1);
         while let Some(first) = rest.first() {
             let key = first.links.key.clone();
             let beside = rest
                 .iter()
                 .take_while(|object| object.links.key.tenant == key.tenant);
-            let shown = self.shown_from(&key, beside.count()).await?;
+            let shown = self.shown_from(&key, beside.count().max(least)).await?;
             // Every object up to the last one in the listing was returned or does not exist. The first one is
             // finished in any case.
             let last = shown.last().map_or(&key, |last| &last.key).max(&key);
             let covered = rest.partition_point(|object| object.links.key <= *last);
+            if covered < shown.len() {
+                // Other objects lie between them, so short listings would cover few each.
+                least = MAX_OBJECTS;
+            }
             let (settled, left) = rest.split_at_mut(covered);
             for object in settled {
                 self.compare(object, &shown).await?;

@@ -7,9 +7,12 @@
 //! objects per second, however many requests run in parallel. Appending writes about 3,500, over REST and gRPC alike.
 //! So only REST is used; servers before 1.40 do not have this call over gRPC. Both keep order and duplicates.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
+
+use futures_util::future::join_all;
 
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
@@ -32,6 +35,8 @@ pub(super) const CHANGED: &str = "its references were changed in the meantime an
 
 /// The maximum number of references in one call that appends.
 const MAX_APPENDED: usize = 3_000;
+/// The maximum number of objects of a batch whose lists are replaced at the same time.
+const MAX_REPLACED: usize = 16;
 
 /// Writes the references of one collection.
 pub struct ReferenceSink {
@@ -241,20 +246,40 @@ impl ReferenceSink {
         chosen.map(|(index, _)| index).collect()
     }
 
+    /// Works on several objects at a time. It begins with one, so that a failing server or link gets few requests.
     async fn replace_all(&self, batch: &mut ReferenceBatch) -> Result<()> {
-        for index in 0..batch.objects.len() {
-            let object = &mut batch.objects[index];
-            let Err(error) = self.replace_lists(object).await else {
-                continue;
-            };
-            object.is_doubted = true;
-            let is_certain = object.suspicion.grows_certain(&error);
-            if !(is_certain && self.takes_others(batch, index).await) {
-                return Err(error);
+        let mut at_once = 1;
+        loop {
+            let mut keys = HashSet::new();
+            let all = batch.objects.iter_mut().enumerate();
+            let open = all.filter(|(_, it)| !matches!(it.state, State::Unproven | State::Settled));
+            // Of an object that comes twice, the later lists must be written last.
+            let chosen = open
+                .take(at_once)
+                .take_while(|(_, it)| keys.insert(it.links.key.clone()));
+            let (places, calls): (Vec<_>, Vec<_>) =
+                chosen.map(|(at, it)| (at, self.replace_lists(it))).unzip();
+            if places.is_empty() {
+                return Ok(());
             }
-            batch.objects[index].give_up(error.message());
+            let (results, mut outcome) = (join_all(calls).await, Ok(()));
+            for (index, result) in places.into_iter().zip(results) {
+                let (Err(error), object) = (result, &mut batch.objects[index]) else {
+                    continue;
+                };
+                object.is_doubted = true;
+                if outcome.is_ok()
+                    && object.suspicion.grows_certain(&error)
+                    && self.takes_others(batch, index).await
+                {
+                    batch.objects[index].give_up(error.message());
+                } else {
+                    outcome = outcome.and(Err(error));
+                }
+            }
+            outcome?;
+            at_once = MAX_REPLACED.min(at_once * 2);
         }
-        Ok(())
     }
 
     /// Sends the lists of an object one after another. For each list, the server reads and writes the whole object,
