@@ -261,7 +261,10 @@ impl Sink for CollectionEraser {
     }
 
     async fn apply(&self, batch: &mut DeleteBatch) -> Result<Applied> {
-        self.identity.check_if_stale().await?;
+        let checked = self.identity.check_if_stale().await;
+        // The next try may come minutes after the listing.
+        batch.is_repeated |= checked.is_err();
+        checked?;
         self.spare(batch).await?;
         batch.is_repeated = true;
         let deleted = self.delete_all(batch).await;
