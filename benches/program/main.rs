@@ -23,6 +23,7 @@ mod partitions;
 mod program;
 mod reads;
 mod references;
+mod replace;
 mod replicas;
 mod searches;
 mod table;
@@ -84,7 +85,7 @@ struct Args {
     /// Seconds to wait after loading, until the server has written its memory to segments (it does after 60)
     #[arg(long, default_value_t = 65)]
     settle: u64,
-    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, searches, references, replicas, catch-up, nights, long-night, partitions, partitioned-restores, shares, shards (comma-separated)
+    /// What to measure: read, backups, formats, restores, copies, codecs, ids, load, index, searches, replace, references, replicas, catch-up, nights, long-night, partitions, partitioned-restores, shares, shards (comma-separated)
     #[arg(
         long,
         value_delimiter = ',',
@@ -190,8 +191,9 @@ struct Run {
 
 const JSON_LINES: (Format, Codec) = (Format::Jsonl, Codec::Zstd);
 
-const COLLECTIONS: [&str; 13] = [
+const COLLECTIONS: [&str; 14] = [
     searches::COLLECTION,
+    replace::COLLECTION,
     "BenchReplicas",
     "BenchRefs",
     "BenchRefsCopy",
@@ -225,9 +227,13 @@ impl Run {
         if wants("searches") {
             self.restore_and_check(table).await?;
         }
+        if wants("replace") {
+            self.restore_and_replace(table).await?;
+        }
         // Those have their own collections.
-        let is_done =
-            |only: &String| only == "searches" || partitions::SUBJECTS.contains(&only.as_str());
+        let is_done = |only: &String| {
+            only == "searches" || only == "replace" || partitions::SUBJECTS.contains(&only.as_str())
+        };
         if self.args.only.iter().all(is_done) {
             return Ok(());
         }

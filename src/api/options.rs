@@ -93,6 +93,9 @@ setters!(RestoreOptions {
     force_schema: bool,
     reshape: Reshape,
     reading: Reading,
+    replace: bool,
+    backup_to: Option<PathBuf>,
+    switch_alias: Option<String>,
 });
 
 setters!(CopyOptions {

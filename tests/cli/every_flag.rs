@@ -187,6 +187,19 @@ const RESTORE: &[Case] = &[
     ),
     ("--from {in} latest:Shop --name New", &["--skip-data"]),
     (
+        "--from {in} latest:Article --name New",
+        &["--switch-alias Current"],
+    ),
+    (
+        "--from {in} latest:Author --name Article --force --decrypt-with {keys}/private",
+        &[
+            "--replace",
+            "--backup-to out",
+            "--append-only",
+            "--encrypt-to @{keys}/public",
+        ],
+    ),
+    (
         "--from {in} latest:Book --name New",
         &["--skip-references", "--revectorize"],
     ),

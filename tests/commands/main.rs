@@ -7,4 +7,5 @@ mod identity;
 mod nights;
 mod reads;
 mod recovery;
+mod rollback;
 mod sync;

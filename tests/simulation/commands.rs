@@ -22,6 +22,10 @@ pub enum Command {
     },
     /// Copies under a block, and switches the alias of the applications.
     Move,
+    /// Makes the collection equal to the newest archive.
+    Replace,
+    /// Restores the newest archive under a new name, and switches the alias of the applications.
+    Switch,
     Sync,
     Clear(Clear),
     Prune {
@@ -55,6 +59,8 @@ impl Command {
             Command::Restore { .. } => "restore",
             Command::Copy { .. } => "copy",
             Command::Move => "move",
+            Command::Replace => "replace",
+            Command::Switch => "switch",
             Command::Sync => "sync",
             Command::Clear(_) => "clear",
             Command::Prune { .. } => "prune",
@@ -84,7 +90,7 @@ impl Command {
     pub fn reads_server(self) -> bool {
         !matches!(
             self,
-            Command::Restore { .. } | Command::Prune { .. } | Command::Drill
+            Command::Restore { .. } | Command::Switch | Command::Prune { .. } | Command::Drill
         )
     }
 
@@ -106,19 +112,20 @@ impl Command {
 
     /// True if the operator names the profile of the main site.
     pub fn has_profile(self) -> bool {
-        self.blocks_writes() || matches!(self, Command::Clear(_))
+        self.blocks_writes()
+            || matches!(self, Command::Clear(_) | Command::Replace | Command::Switch)
     }
 
     /// True if it cannot activate tenants itself.
     pub fn needs_active_tenants(self) -> bool {
-        self.blocks_writes() && self != Command::Move
+        self.blocks_writes() && self != Command::Move || self == Command::Replace
     }
 
     /// True if it promises something while applications write.
     pub fn allows_writers(self) -> bool {
         match self {
             Command::Clear(clear) => clear.blocks_writes,
-            _ => self != Command::Compare,
+            _ => !matches!(self, Command::Compare | Command::Replace | Command::Switch),
         }
     }
 
@@ -140,11 +147,11 @@ impl Command {
         }
     }
 
-    /// The server on which it creates a collection.
+    /// The server on which it fills a collection.
     pub fn target_site(self) -> Option<Site> {
         match self {
             Command::Restore { to, .. } | Command::Copy { to, .. } => Some(to),
-            Command::Move => Some(Site::Main),
+            Command::Move | Command::Replace | Command::Switch => Some(Site::Main),
             Command::Sync | Command::Drill => Some(Site::Spare),
             _ => None,
         }
@@ -181,12 +188,14 @@ impl<'a> Task<'a> {
             Command::Prune { .. } => Some(newest.next()?),
             Command::Drill if knows("drill") => Some(newest.next()?),
             Command::Compare => Some(newest.find(|it| it.collection == source.name)?),
-            Command::Drill => return None,
+            Command::Replace | Command::Switch if knows("--replace") => Some(newest.next()?),
+            Command::Drill | Command::Replace | Command::Switch => return None,
             Command::Sync if !knows("--sync") => return None,
             _ => None,
         };
         let target = match step.command {
             Command::Sync => standby(&source.name),
+            Command::Replace => source.name.clone(),
             _ => format!("Day{day}"),
         };
         Some(Task {
@@ -285,7 +294,9 @@ impl<'a> Task<'a> {
         let mut line = Line(match self.step.command {
             Command::Backup(backup) if backup.is_of_all => "col backup --all".to_owned(),
             Command::Backup(_) => format!("col backup {source}"),
-            Command::Restore { .. } => format!("col restore {path} --name {target}"),
+            Command::Restore { .. } | Command::Replace | Command::Switch => {
+                format!("col restore {path} --name {target}")
+            }
             Command::Copy { .. } | Command::Move | Command::Sync => {
                 format!("col copy {source} {target}")
             }
@@ -319,6 +330,11 @@ impl<'a> Task<'a> {
                 let alias = &self.source.alias;
                 line.add(true, &format!("--switch-alias {alias} --drain 1ms"));
             }
+            Command::Replace => line.add(true, "--replace --force"),
+            Command::Switch => line.add(
+                true,
+                &format!("--switch-alias {} --force", self.source.alias),
+            ),
             Command::Sync => line.add(true, "--sync --max-deletes 100%"),
             Command::Clear(clear) => {
                 line.add(clear.is_by_id, "--method by-id");
@@ -349,19 +365,20 @@ impl Line {
 
 /// False for a command or flag that came after the release of the program under test.
 pub fn knows(word: &str) -> bool {
-    const ADDED: [&str; 7] = [
+    const ADDED: [&str; 8] = [
         "--append-only",
         "--checkpoint",
         "--differential",
         "--encrypt-to",
         "--node-url",
+        "--replace",
         "--sync",
         "drill",
     ];
     static HELP: OnceLock<String> = OnceLock::new();
     let read = || {
         let world = support::program::World::with(0);
-        let commands = ["col backup", "col copy", "backups"];
+        let commands = ["col backup", "col copy", "col restore", "backups"];
         let help = commands.map(|it| world.run(&format!("{it} --help")).with(0).stdout);
         help.concat()
     };

@@ -154,6 +154,15 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         Fault::ForeignTarget,
     ]);
     let may_be_done = outcome.has_repeated || outcome.has(Fault::SecondRun);
+    // Until its alias moves, a switch is a restore.
+    let command = match command {
+        Command::Switch => Command::Restore {
+            to: Site::Main,
+            age: 0,
+            verifies: false,
+        },
+        other => other,
+    };
     let has_reason = match (code, command) {
         (2, _) => false,
         // A job never continues with another collection.
@@ -302,12 +311,13 @@ impl Judge<'_> {
         match command {
             Command::Clear(clear) => self.check_clear(clear, subject)?,
             Command::Move => self.check_move(subject)?,
+            Command::Replace => self.check_replacement(subject)?,
+            Command::Switch => self.check_switch(subject)?,
             _ if self.outcome.is_success => self.check_result(subject)?,
             _ => {}
         }
         if let Some(site) = command.target_site().filter(|_| self.outcome.is_success) {
-            let missed = self.sites.store(site).unfindable(&self.task.target);
-            require(missed.is_empty(), "no search finds some objects", missed)?;
+            self.check_target_is_searchable(site)?;
         }
         if let Some(foreign) = &self.outcome.foreign {
             let store = self.sites.store(command.target_site().unwrap());
@@ -491,6 +501,103 @@ impl Judge<'_> {
             subject.ledger = Ledger::starting_with(held(store, &subject.name)?);
         }
         Ok(())
+    }
+
+    /// However it has ended, each object is as before or as archived, and other tenants are as before.
+    fn check_replacement(&self, subject: &mut Collection) -> Verdict {
+        let (store, archive) = (
+            self.sites.store(Site::Main),
+            self.task.archive.as_ref().unwrap(),
+        );
+        let (mut wanted, mut tenants) = (subject.ledger.now.clone(), archive.tenants.clone());
+        wanted.retain(|(tenant, _), _| !tenant.is_empty() && !tenants.contains_key(tenant));
+        wanted.extend(archive.contents.clone());
+        tenants.extend(subject.tenants.clone());
+        if !self.outcome.is_success
+            || self.outcome.has_restarted
+            || self.outcome.has_cancelled
+            || self.outcome.has(Fault::LostStateFolder)
+        {
+            // To a new job, the tenants that the first one has created are in use.
+            tenants = store.tenants(&subject.name);
+            tenants.extend(subject.tenants.clone());
+        }
+        subject.tenants = tenants;
+        if self.outcome.is_success {
+            subject.ledger = Ledger::starting_with(wanted);
+            return self.check_target(
+                Site::Main,
+                &subject.ledger,
+                &subject.tenants,
+                Promise::PointInTime,
+            );
+        }
+        let mut found = Contents::new();
+        for object in store.dump(&subject.name) {
+            let (key, properties) = (
+                (object.tenant, object.id),
+                serde_json::from_str::<Value>(&object.properties).unwrap(),
+            );
+            let version = properties["views"].as_u64().unwrap();
+            // Its references may be missing. The next steps need whole objects.
+            let whole = std::sync::Arc::unwrap_or_clone(
+                store.object(&subject.name, &key.0, key.1).unwrap(),
+            );
+            let linked = self
+                .sites
+                .setup
+                .has_references
+                .then_some(subject.name.as_str());
+            let is_whole = model::properties(key.1, version, linked)["parent"].is_null()
+                == properties["parent"].is_null();
+
+            store.put(&subject.name, &key.0, key.1, is_whole.then_some(whole));
+            found.insert(key, version);
+        }
+        for key in found.keys().chain(wanted.keys()) {
+            let is_known = [&subject.ledger.now, &wanted]
+                .iter()
+                .any(|it| it.get(key) == found.get(key));
+            require(is_known, "a replacement has lost an object", key)?;
+        }
+        subject.ledger = Ledger::starting_with(held(store, &subject.name)?);
+        Ok(())
+    }
+
+    /// An alias that has moved leads to the whole archive, and the old collection is unchanged.
+    fn check_switch(&self, subject: &mut Collection) -> Verdict {
+        let (store, archive) = (
+            self.sites.store(Site::Main),
+            self.task.archive.as_ref().unwrap(),
+        );
+        if store.aliases().get(&subject.alias) != Some(&self.task.target) {
+            return require(!self.outcome.is_success, "the alias is not switched", "");
+        }
+        self.check_target_is_searchable(Site::Main)?;
+        model::compare(&subject.ledger.now, &held(store, &subject.name)?)
+            .map_err(|why| Finding::new("the old collection is changed", why))?;
+        subject
+            .tenants
+            .retain(|name, it| *it == Activity::Hot && archive.tenants.contains_key(name));
+        subject.tenants = archive
+            .tenants
+            .clone()
+            .into_iter()
+            .chain(subject.tenants.clone())
+            .collect();
+        subject.name.clone_from(&self.task.target);
+        subject.ledger = Ledger::starting_with(archive.contents.clone());
+        self.check_target(
+            Site::Main,
+            &subject.ledger,
+            &subject.tenants,
+            Promise::PointInTime,
+        )
+    }
+
+    fn check_target_is_searchable(&self, site: Site) -> Verdict {
+        let missed = self.sites.store(site).unfindable(&self.task.target);
+        require(missed.is_empty(), "no search finds some objects", missed)
     }
 
     fn check_clear(&self, clear: Clear, subject: &mut Collection) -> Verdict {

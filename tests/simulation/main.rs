@@ -19,6 +19,7 @@ mod nights;
 mod operator;
 mod plan;
 mod races;
+mod rollbacks;
 mod run;
 mod sites;
 
@@ -38,6 +39,11 @@ fn every_history_keeps_the_promises() {
 #[test]
 fn no_night_has_a_false_alarm() {
     assert_no_finding(nights::plan, sample::size(4, 32));
+}
+
+#[test]
+fn every_rollback_keeps_the_promises() {
+    assert_no_finding(rollbacks::plan, sample::size(2, 32));
 }
 
 /// `ELYSIACTL_TEST_SEED` runs that seed alone. `ELYSIACTL_TEST_DURATION` runs one seed after the other for so long.

@@ -126,7 +126,8 @@ impl Operator<'_> {
 
     fn is_moved(&self) -> bool {
         let aliases = self.sites.store(Site::Main).aliases();
-        aliases.get(&self.task.source.alias) == Some(&self.task.target)
+        self.task.step.command != Command::Replace
+            && aliases.get(&self.task.source.alias) == Some(&self.task.target)
     }
 
     /// What happens before a run.

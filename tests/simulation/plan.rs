@@ -237,7 +237,7 @@ impl Step {
         matches!(self.command, Command::Restore { .. }) && self.shares == 0 && self.workers == 1
     }
 
-    fn random(random: &mut Rng, command: Command, setup: &Setup) -> Self {
+    pub fn random(random: &mut Rng, command: Command, setup: &Setup) -> Self {
         let count = weighted(random, &[(1, 1), (2, 1), (4, 2), (6, 2), (8, 2)]);
         let attempts = (0..count).map(|number| Attempt::random(random, command, setup, number));
         let attempts = attempts.collect();

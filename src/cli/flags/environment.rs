@@ -18,6 +18,7 @@ use crate::error::{Error, Kind};
 pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
     "force",
     "repair",
+    "replace",
     "retire",
     "accept-loss",
     "same-cluster",
@@ -40,7 +41,7 @@ pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
 /// must not leave collections out of a restore. A variable that protects or reports is never ignored.
 pub(super) const IGNORED: &[(&str, &str)] = &[
     ("col create", "replication-factor shards vectorizer"),
-    ("col restore", "exclude"),
+    ("col restore", "exclude switch-alias"),
     ("col copy", "tenant-for-all"),
     ("col check", "tenant skip-inactive resume"),
     ("backups check", "exclude"),

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::backups::destination;
 use super::job::{JobFlags, ResumeArgs};
-use super::keys::DecryptFlags;
+use super::keys::EncryptFlags;
 use super::machines::PartitionFlags;
 use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
 use super::subset::SelectionFlags;
@@ -22,7 +22,8 @@ use crate::storage::Destination;
 const NOT_WITH_RETRIES: &str = "files names name_suffix skip_data merge on_conflict force schema schema_patch vectorizer \
     replication_factor shards tenants filter ids properties skip_vectors revectorize skip_references \
     verify from latest flat derive_ids tenant_for_all coerce_dates id_column vector_column run at \
-    exclude cluster_label use_archive with_access partition column properties_from vector_type";
+    exclude cluster_label use_archive with_access partition column properties_from vector_type \
+    replace backup_to switch_alias";
 
 /// Restore collections from archives
 ///
@@ -59,9 +60,22 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     pub skip_references: bool,
     #[command(flatten)]
-    pub keys: DecryptFlags,
+    pub keys: EncryptFlags,
     #[command(flatten)]
     pub write: WriteFlags,
+    /// Make the existing collection, or the tenants named, equal to the archive: write what differs, then delete what the
+    /// archive lacks
+    #[arg(long, conflicts_with = "partition")]
+    pub replace: bool,
+    /// With --replace: back up the collection into this folder first
+    #[arg(long, value_name = "DEST")]
+    pub backup_to: Option<String>,
+    /// Never replace or delete anything at --backup-to; for Object Lock, and for keys that cannot delete
+    #[arg(long)]
+    pub append_only: bool,
+    /// Point this alias to the new collection once it is searchable. With several collections: ALIAS=OLD, repeatable
+    #[arg(long, value_name = "ALIAS", conflicts_with_all = ["partition", "no_wait_for_index"])]
+    pub switch_alias: Vec<String>,
     /// Name of the new collection [default: as archived]; OLD=NEW for one of several, repeatable
     #[arg(long = "name", value_name = "NEW")]
     pub names: Vec<String>,
@@ -167,6 +181,7 @@ impl RestoreArgs {
             false => expand_archives(&self.files, self.choice.from.as_deref())?,
         };
         self.names = values::expand_list(&self.names)?;
+        self.switch_alias = values::expand_list(&self.switch_alias)?;
         self.selection.expand(Some(self.files.len()))?;
         match self.choice.is_by_collection() {
             // Their number is not known yet.

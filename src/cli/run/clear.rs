@@ -1,5 +1,7 @@
 //! `col clear` and `col rm`.
 
+use std::path::PathBuf;
+
 use crate::api::{ClearOptions, Limits, Request};
 use crate::archive::encryption::keyring;
 use crate::cli::config::Purpose;
@@ -8,25 +10,47 @@ use crate::cli::flags::collections::RmArgs;
 use crate::cli::protect::refuse_protected;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{Done, Run};
+use crate::commands::request::EncryptTo;
 use crate::commands::{ClearInactive, ClearMethod, Unfinished};
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
+
+/// The backup of `--backup-to`.
+pub(super) struct BackupFirst {
+    pub backup_to: Option<PathBuf>,
+    pub encrypt_to: Option<EncryptTo>,
+    pub is_append_only: bool,
+}
+
+impl BackupFirst {
+    pub fn of(run: &Run, backup_to: Option<PathBuf>, append_only: bool) -> Result<Self> {
+        let encrypt_to = backup_to.as_ref().map(|_| run.encrypt_to());
+        let encrypt_to = encrypt_to.transpose()?.flatten();
+        if encrypt_to.is_some() && !keyring::has_secrets() {
+            let message =
+                "nothing is deleted on the strength of an archive that was never decrypted";
+            return Err(Error::new(Kind::Usage, message)
+                .with_kept("nothing was changed")
+                .with_hint("pass the private key with --decrypt-with"));
+        }
+        Ok(BackupFirst {
+            is_append_only: backup_to.is_some() && (append_only || run.profile()?.append_only),
+            backup_to,
+            encrypt_to,
+        })
+    }
+}
 
 pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
     let names = unprotected(&args.names, &ends.main.protect)?;
     let mut session = run.session(&args.job.tuning, &args.resume)?;
     run.look_first(&mut session, args.force || args.resume.resume);
-    let backup_to = args.backup_folder()?;
-    let encrypt_to = backup_to.as_ref().map(|_| run.encrypt_to());
-    let encrypt_to = encrypt_to.transpose()?.flatten();
-    if encrypt_to.is_some() && !keyring::has_secrets() {
-        let message = "nothing is deleted on the strength of an archive that was never decrypted";
-        return Err(Error::new(Kind::Usage, message)
-            .with_kept("nothing was changed")
-            .with_hint("pass the private key with --decrypt-with"));
-    }
-    let is_append_only = backup_to.is_some() && (args.append_only || run.profile()?.append_only);
+    let BackupFirst {
+        backup_to,
+        encrypt_to,
+        is_append_only,
+    } = BackupFirst::of(run, args.backup_folder()?, args.append_only)?;
     let options = |name| ClearOptions {
         delete_schema: args.delete_schema,
         method: match args.method {

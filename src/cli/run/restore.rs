@@ -10,9 +10,11 @@ use super::request::Connections;
 use super::{Done, Run, jobs};
 use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::{Archive, ColumnOptions, Reading};
+use crate::cli::flags::backups::destination;
 use crate::cli::flags::receiver::DefinitionFlags;
 use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, renames};
 use crate::cli::run::access::refuse_piped_access;
+use crate::cli::run::clear::BackupFirst;
 use crate::commands::request::LeftOut;
 use crate::commands::{
     self, Baseline, Reshape, RestoreOperation, SAME_COMMAND, Session, Shrinkage, apart, minute,
@@ -51,17 +53,17 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 
 async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let args = &with_paths(run, args).await?;
-    let purpose = if args.write.merge {
+    let goes_back = args.replace || !args.switch_alias.is_empty();
+    let asks = args.write.merge || goes_back;
+    let first = backup_first(run, args)?;
+    let purpose = if asks {
         Purpose::Destroy
     } else {
         Purpose::Write
     };
     let ends = Connections::to(run.connect(purpose)?);
     let mut session = run.session(&args.job.tuning, &args.resume)?;
-    run.look_first(
-        &mut session,
-        args.force || !args.write.merge || args.resume.resume,
-    );
+    run.look_first(&mut session, args.force || !asks || args.resume.resume);
     let (mut left_out, mut requests) = (Vec::new(), Vec::new());
     let (mut files, mut archived) = (Vec::new(), Vec::new());
     for file in &args.files {
@@ -87,8 +89,15 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         match found {
             Ok((name, request)) => {
                 archived.push(name);
-                requests.push(request);
+                requests.push(RestoreOptions {
+                    backup_to: first.backup_to.clone(),
+                    encrypt_to: first.encrypt_to.clone(),
+                    is_append_only: first.is_append_only,
+                    ..request
+                });
             }
+            // Collections go back together or not at all.
+            Err(error) if goes_back => return Err(error),
             // Without its name, references to its collection would keep the old name and lead to the original.
             Err(error)
                 if files.len() > 1 && (args.name_suffix.is_some() || !args.names.is_empty()) =>
@@ -105,6 +114,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     if requests.len() == files.len() {
         check_old_names(args, &archived)?;
+        assign_aliases(&args.switch_alias, &archived, &mut requests)?;
         rename_in_schemas(&archived, &mut requests)?;
     } else if !requests.is_empty() {
         // Those that refer to a collection whose archive cannot be read.
@@ -128,6 +138,63 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     request.access = args.access.options()?;
     request.limits.skips_index_wait = args.write.no_wait_for_index;
     run.carry_out(&session, &ends, request).await
+}
+
+fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
+    // The variable protects what is deleted, and other restores delete nothing.
+    let applies = args.replace || !run.line.globals.variables.contains_key("backup-to");
+    let folder = args
+        .backup_to
+        .as_deref()
+        .filter(|_| applies)
+        .map(destination)
+        .transpose()?;
+    if let (Some(folder), Some(from), true) = (&folder, &args.choice.from, args.replace)
+        && commands::absolute(folder)? == commands::absolute(&destination(from)?)?
+    {
+        let message = "the archive of --backup-to would become the latest one at --from";
+        return Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was changed")
+            .with_hint("pass another folder to --backup-to"));
+    }
+    BackupFirst::of(run, folder, args.append_only)
+}
+
+/// Gives each alias to its collection, which is named by its archived name or its new one.
+fn assign_aliases(
+    typed: &[String],
+    archived: &[CollectionName],
+    requests: &mut [RestoreOptions],
+) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    for word in typed {
+        let (alias, named) = word
+            .split_once('=')
+            .map_or((word.as_str(), None), |it| (it.0, Some(it.1)));
+        let mut pairs = archived.iter().zip(&mut *requests);
+        let found = pairs.find(|(old, request)| match named {
+            Some(named) => request
+                .name
+                .iter()
+                .chain([*old])
+                .any(|it| is_name(named, it)),
+            None => archived.len() == 1,
+        });
+        match found {
+            Some((_, request))
+                if request.switch_alias.is_none() && seen.insert(CollectionName::parse(alias)?) =>
+            {
+                request.switch_alias = Some(alias.to_owned())
+            }
+            _ => {
+                let message = format!("--switch-alias: `{word}` has no collection of its own");
+                return Err(Error::new(Kind::Usage, message)
+                    .with_kept("nothing was changed")
+                    .with_hint("write ALIAS=COLLECTION, with one alias for each collection"));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The same arguments with the paths of archives that are named in another way.
@@ -321,7 +388,7 @@ fn options(
         ));
     }
     let name = new_name(args, &archived)?;
-    if args.write.merge {
+    if args.write.merge || args.replace {
         refuse_protected(name.as_ref().unwrap_or(&archived).as_str(), protect)?;
     }
     request.reshape.schema = schema.transpose()?;
@@ -334,6 +401,7 @@ fn options(
         revectorize: args.definition.revectorize,
         tenants: args.selection.tenants.clone(),
         merge: args.write.merge,
+        replace: args.replace,
         on_conflict: args.write.on_conflict.into(),
         force_schema: args.definition.force_schema,
         opened: Some(archive),

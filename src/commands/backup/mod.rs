@@ -19,6 +19,7 @@ mod plan;
 mod repeat;
 mod replicas;
 mod request;
+pub(super) mod safety;
 mod shares;
 mod stream;
 mod tenants;

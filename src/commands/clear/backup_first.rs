@@ -2,14 +2,11 @@
 
 use std::path::Path;
 
-use crate::archive::{Archive, Assurance, Format};
-use crate::commands::backup::{Follow, back_up, check_destination};
+use crate::commands::backup::safety::SafetyBackup;
 use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup};
 use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
-use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::check_provable;
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::left_for_clear;
 use crate::commands::live::source::Inactive;
@@ -18,9 +15,7 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::journal::State;
-use crate::storage;
 
 /// Makes the archive.
 pub(super) async fn save(
@@ -30,52 +25,22 @@ pub(super) async fn save(
     plan: &ClearPlan,
     destination: &Path,
 ) -> Result<ArchivedCopy> {
-    let (session, mut wanted) = (driver.session, backup_request(request, destination)?);
-    if session.state.checkpoint().is_some() {
-        wanted.format = Format::Jsonl;
-    }
-    check_provable(session, &plan.client, &request.collection, "--backup-to").await?;
-    let storage = wanted.storage(session).map_err(unsaved)?;
-    let outcome = back_up(driver, server, &wanted, storage, Follow::Always).await;
-    let outcome = outcome.map_err(unsaved)?;
-    let (0, Some(archive)) = (outcome.exit_code, &outcome.archive) else {
-        let found = outcome
-            .notes
-            .first()
-            .map_or("it is incomplete", String::as_str);
-        return Err(unsaved(Error::new(Kind::Difference, found)));
-    };
-    let path = archive.display().to_string();
-    let policy = session.context().policy;
-    let opened = Archive::open_by(archive, &policy)?;
-    if opened.assurance().is_some_and(|it| it != Assurance::Proven) {
-        let error = Error::new(
-            Kind::Difference,
-            format!("it is not proven that {path} has the objects of all replicas"),
-        );
-        return Err(unsaved(error.with_hint(
-            "stop all writes to the collection, or pass the address of each node with --node-url",
-        )));
-    }
-    let mut last_update = reconcile::last_update(&policy, &opened).await?;
-    if outcome.unarchived > 0 {
+    let (session, wanted) = (driver.session, backup_request(request, destination)?);
+    let mut saved = SafetyBackup::make(driver, server, &plan.client, wanted, "clear").await?;
+    if saved.unarchived > 0 {
         // Tenants that were activated for the backup are inactive again, and cannot be compared.
         if plan.method != ClearMethod::ById || request.delete_schema || !plan.to_activate.is_empty()
         {
-            return Err(changed_since_backup(outcome.unarchived, &path));
+            return Err(changed_since_backup(saved.unarchived, &saved.path));
         }
-        let live = plan.source(request)?;
-        let unarchived = reconcile::unarchived(&policy, &live, &opened).await?;
-        // Whatever was updated before the first of them is in the archive as it is.
-        let first = unarchived.earliest.unwrap_or(i64::MAX);
-        last_update = last_update.min(first - 1);
+        saved
+            .exclude_changes(session, &plan.source(request)?)
+            .await?;
     }
-    session
-        .reporter
-        .event(&Event::Note(&format!("backed up and verified: {path}")));
+    saved.announce(session);
     Ok(ArchivedCopy {
-        path,
-        last_update,
+        path: saved.path,
+        last_update: saved.last_update,
         activates: request.inactive == ClearInactive::Activate,
         live: plan.live.clone(),
     })
@@ -105,15 +70,6 @@ pub(super) async fn unblock(
     error
 }
 
-/// For a dry run: refuses a destination that cannot be written.
-pub(super) fn check_permitted(session: &Session, request: &ClearOptions) -> Result<()> {
-    let Some(destination) = &request.backup_to else {
-        return Ok(());
-    };
-    let storage = storage::open(destination, &session.context().policy)?;
-    check_destination(storage.check_permitted(), "--backup-to").map_err(unsaved)
-}
-
 fn backup_request(request: &ClearOptions, destination: &Path) -> Result<BackupOptions> {
     let inactive = match request.inactive {
         ClearInactive::Refuse => Inactive::Refuse,
@@ -128,16 +84,6 @@ fn backup_request(request: &ClearOptions, destination: &Path) -> Result<BackupOp
         }
     };
     Ok(BackupOptions {
-        // A single document is appended to, which object stores do not support.
-        format: if storage::is_remote(destination)
-            || request.encrypt_to.is_some()
-            || request.is_append_only
-        {
-            Format::Jsonl
-        } else {
-            Format::Json
-        },
-        verify: true,
         encrypt_to: request.encrypt_to.clone(),
         is_append_only: request.is_append_only,
         tenants: request.tenants.clone(),
@@ -150,18 +96,6 @@ fn backup_request(request: &ClearOptions, destination: &Path) -> Result<BackupOp
         block_writes: request.block_writes.then_some(BlockedUntil::Cleared),
         ..BackupOptions::new(request.collection.clone(), destination)
     })
-}
-
-fn unsaved(error: Error) -> Error {
-    let is_resumable = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
-    let error = error
-        .within("the backup before the clear failed")
-        .with_kept("nothing was deleted");
-    if is_resumable {
-        return error
-            .with_hint("run the same command with --resume to continue the backup and then clear");
-    }
-    error
 }
 
 /// A resumed clear must already have its archive, because the collection is no longer complete.

@@ -22,6 +22,7 @@ mod verb;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use super::backup::safety::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{Guard, check_address};
@@ -195,7 +196,7 @@ impl Operation for ClearOperation<'_> {
     }
 
     async fn dry_run(&self, _: &ClearPlan, _: Option<&Earlier>) -> Result<()> {
-        backup_first::check_permitted(self.session, self.request)
+        SafetyBackup::check_permitted(self.session, self.request.backup_to.as_deref(), "clear")
     }
 
     async fn questions(&self, plan: &ClearPlan, _: Option<&Earlier>) -> Result<Vec<Question>> {

@@ -151,6 +151,9 @@ impl Earlier {
     /// The error for a job that is resumed by its id although its plan must be confirmed again.
     pub fn needs_confirmation(&self) -> Error {
         let command = match self.state.spec.identity.kind {
+            JobKind::Restore if self.state.spec.identity.setting("replace").is_some() => {
+                "restore --replace"
+            }
             JobKind::Restore => "restore --merge",
             JobKind::Copy => "copy --merge",
             JobKind::Backup | JobKind::Clear => "clear",

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::format::PackedKeys;
+use crate::journal::StateDir;
 use crate::model::Key;
 use crate::sync::Mutex;
 
@@ -103,6 +104,29 @@ impl Versions {
             .set_len(offset)
             .doing(|| versions.cannot_write())?;
         Ok(versions)
+    }
+
+    /// An empty file that is gone when the process ends.
+    pub fn temporary(state: &StateDir) -> Result<Self> {
+        Ok(Versions {
+            file: state.scratch_file()?,
+            path: state.path().to_owned(),
+            runs: Mutex::default(),
+        })
+    }
+
+    /// Writes the same versions to a new file. Its content is durable on return.
+    pub fn copy_to(&self, path: &Path) -> Result<()> {
+        let (copy, mut reader, mut run) =
+            (Versions::open(path)?, self.between(None, None), Vec::new());
+        while let Some(entry) = reader.advance()? {
+            run.push(entry);
+            if run.len() == MAX_RUN {
+                copy.add(run.drain(..))?;
+            }
+        }
+        copy.add(run)?;
+        copy.make_durable()
     }
 
     fn cannot_write(&self) -> String {

@@ -35,6 +35,14 @@ pub(in crate::commands) struct ConflictSink {
 }
 
 impl ConflictSink {
+    /// Overwrites no object that was updated after this time, in Unix milliseconds by the server's clock.
+    pub fn sparing_updated_since(mut self, until: Option<i64>) -> Self {
+        if let Some(resolver) = &mut self.resolver {
+            resolver.updated_until = until;
+        }
+        self
+    }
+
     /// Adds the keys of the accepted objects to this file.
     pub fn listing_in(self, stored: Versions) -> Self {
         let stored = Some(stored);
@@ -84,6 +92,7 @@ impl Target<'_> {
             rules,
             existing,
             began,
+            updated_until: None,
             failed_since: rules.retried_since.filter(|_| self.has_replicas()),
         });
         Ok(ConflictSink {
@@ -104,6 +113,8 @@ struct Resolver {
     began: i64,
     /// The start of the job whose rejects are sent again, if it may have left holes in replicas that no check sees.
     failed_since: Option<i64>,
+    /// Objects that were updated later are kept.
+    updated_until: Option<i64>,
 }
 
 /// What happens to an existing object.
@@ -169,7 +180,9 @@ impl Resolver {
         let keeps = match self.rules.on_conflict {
             // Another program has written it since.
             _ if retried_since.is_some_and(|since| theirs.times.updated >= since) => true,
-            ConflictPolicy::Overwrite => false,
+            ConflictPolicy::Overwrite => {
+                !is_lacking && self.updated_until.is_some_and(|until| updated > until)
+            }
             ConflictPolicy::Skip => true,
             ConflictPolicy::Newer => ours.times.updated <= updated,
             ConflictPolicy::Fail => {

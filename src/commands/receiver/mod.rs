@@ -4,6 +4,7 @@
 //! This module does not know where definition, tenants and aliases come from. It changes only collections that are
 //! identified as the job's, and records temporary changes before it makes them.
 
+mod alias;
 mod batch;
 mod compatibility;
 mod conflicts;
@@ -39,6 +40,7 @@ use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
+pub(super) use alias::look_up_alias;
 pub(super) use batch::{Unwritten, apply_page};
 pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
 pub(super) use conflicts::{

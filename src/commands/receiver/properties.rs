@@ -60,7 +60,7 @@ impl Additions {
     }
 
     /// The definition `found` with these properties.
-    fn in_addition_to(&self, found: &Definition) -> Result<Definition> {
+    pub fn in_addition_to(&self, found: &Definition) -> Result<Definition> {
         let mut value = found.value()?;
         let there = value["properties"].as_array().into_iter().flatten();
         let all: Vec<Value> = there.chain(&self.bodies).cloned().collect();

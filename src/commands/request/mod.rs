@@ -160,7 +160,8 @@ impl Work {
     pub fn may_skip_index_wait(&self) -> bool {
         match self {
             Work::Copy(all) => all.iter().all(|it| it.switch_alias.is_none()),
-            work => matches!(work, Work::Restore(_)),
+            Work::Restore(all) => all.iter().all(|it| it.switch_alias.is_none()),
+            _ => false,
         }
     }
 
@@ -177,8 +178,11 @@ impl Work {
                 needs.main = either(blocks, Access::Write, Access::Read);
             }
             Work::Restore(all) => {
-                let merges =
-                    |it: &&RestoreOptions| it.retry.as_ref().map_or(it.merge, |it| it.is_merge);
+                let merges = |it: &&RestoreOptions| {
+                    it.retry
+                        .as_ref()
+                        .map_or(it.merge || it.replace, |it| it.is_merge)
+                };
                 let name = |it: &RestoreOptions| {
                     let archived = it
                         .opened
@@ -188,7 +192,8 @@ impl Work {
                 };
                 needs.destroyed = all.iter().filter(merges).filter_map(name).collect();
                 needs.main = either(
-                    all.iter().any(|it| merges(&it)),
+                    all.iter()
+                        .any(|it| merges(&it) || it.switch_alias.is_some()),
                     Access::Destroy,
                     Access::Write,
                 );
@@ -268,7 +273,10 @@ impl Work {
     fn paths(&mut self) -> Vec<&mut PathBuf> {
         match self {
             Work::Backup(all) => all.iter_mut().map(|it| &mut it.destination).collect(),
-            Work::Restore(all) => all.iter_mut().map(|it| &mut it.archive).collect(),
+            Work::Restore(all) => all
+                .iter_mut()
+                .flat_map(|it| it.backup_to.iter_mut().chain([&mut it.archive]))
+                .collect(),
             Work::Copy(_) | Work::Repair(_) => Vec::new(),
             Work::Clear(all) => all.iter_mut().flat_map(|it| &mut it.backup_to).collect(),
             Work::Drill(all) => all

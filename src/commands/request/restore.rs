@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnOptions, Reading, Told};
 use crate::commands::receiver::Reshape;
+use crate::commands::request::backup::EncryptTo;
 use crate::commands::session::subset::Subset;
 use crate::job::{ConflictPolicy, JobId};
 use crate::model::{CollectionName, Key};
@@ -35,6 +36,21 @@ pub struct RestoreOptions {
     pub subset: Subset,
     /// True to write to an existing collection.
     pub merge: bool,
+    /// True to make an existing collection equal to the archive: a merge that also deletes what the archive lacks.
+    #[serde(default)]
+    pub replace: bool,
+    /// With `replace`: where to back the collection up before anything is changed.
+    #[serde(default)]
+    pub backup_to: Option<PathBuf>,
+    /// True if that backup may only create objects.
+    #[serde(default)]
+    pub(crate) is_append_only: bool,
+    /// Set to encrypt that backup.
+    #[serde(default)]
+    pub(crate) encrypt_to: Option<EncryptTo>,
+    /// The alias that leads to the new collection once that is complete and searchable.
+    #[serde(default)]
+    pub switch_alias: Option<String>,
     /// What happens to existing objects that differ.
     pub on_conflict: ConflictPolicy,
     /// True to continue if the server creates the definition with differences or does not support some settings.
@@ -69,6 +85,11 @@ impl RestoreOptions {
             tenants: Vec::new(),
             subset: Subset::default(),
             merge: false,
+            replace: false,
+            backup_to: None,
+            is_append_only: false,
+            encrypt_to: None,
+            switch_alias: None,
             on_conflict: ConflictPolicy::Overwrite,
             force_schema: false,
             reshape: Reshape::default(),

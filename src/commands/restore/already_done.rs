@@ -47,7 +47,9 @@ pub(super) async fn answer_again(
     }
     let mut verified = Vec::new();
     for planned in group {
-        let is_wanted = planned.request.verify && !session.is_dry_run;
+        let is_in_use =
+            planned.aliased.as_ref() == Some(&planned.name) && stage::WANTED.is_in(state);
+        let is_wanted = planned.request.verify && !session.is_dry_run && !is_in_use;
         if (is_wanted || is_merge) && planned.request.moves_objects(&planned.archive) {
             let found = compare(session, planned, state).await?;
             if is_merge && found.verdict_of_job() == Verdict::Different {
@@ -80,6 +82,23 @@ pub(super) async fn answer_again(
 
 async fn check_is_as_left(session: &Session, planned: &ArchivePlan, state: &State) -> Result<()> {
     let (client, name) = (&planned.client, &planned.name);
+    if let Some(alias) = planned
+        .request
+        .switch_alias
+        .as_ref()
+        .filter(|_| state.exit_code == Some(0))
+    {
+        // Behind the alias, changes are those of applications.
+        if planned.aliased.as_ref() == Some(name) {
+            return Ok(());
+        }
+        let error = changed_since(
+            name,
+            state,
+            &format!("alias `{alias}` no longer leads to it"),
+        );
+        return Err(error.with_hint("restore under another name"));
+    }
     let has_tenants = planned.wanted.definition.has_tenants()?;
     match changes_since(session, (client, name), state, has_tenants).await? {
         None => Ok(()),

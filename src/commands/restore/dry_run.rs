@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::commands::backup::safety::SafetyBackup;
 use crate::commands::compare::diff;
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::earlier::Earlier;
@@ -58,7 +59,8 @@ async fn decide(
     earlier: Option<&Earlier>,
 ) -> Result<Option<ConflictCounts>> {
     planned.check(session, earlier).await?;
-    if earlier.is_some() {
+    SafetyBackup::check_permitted(session, planned.request.backup_to.as_deref(), "restore")?;
+    if earlier.is_some() || planned.survey.is_some() {
         return Ok(None);
     }
     planned.existing(session).check(None).await?;

@@ -25,6 +25,8 @@ pub(super) enum Stage {
     CheckConflicts,
     /// Create the tenants that are active throughout the job.
     CreateTenants,
+    /// With `--replace`: delete what the archive lacks.
+    Delete,
     /// Bring the objects to every replica, and make sure that searches find them.
     MakeSearchable,
     /// Count the objects in the collection.
@@ -35,6 +37,8 @@ pub(super) enum Stage {
     Settle,
     /// Hand the collection over to the user: a restart must not delete it any more.
     Release,
+    /// With `--switch-alias`: point the aliases at the collections, if all of them are complete.
+    Switch,
 }
 
 impl engine::Stage for Stage {
@@ -44,6 +48,8 @@ impl engine::Stage for Stage {
             Stage::CheckConflicts => "check conflicts",
             Stage::CreateTenants => "create tenants",
             Stage::MakeSearchable => "make searchable",
+            Stage::Delete => "delete",
+            Stage::Switch => "switch aliases",
             Stage::Count => "count",
             Stage::Verify => "verify",
             Stage::Settle => "settle",
@@ -83,6 +89,22 @@ pub(super) struct MemberFacts {
     pub is_kept_active: bool,
     /// True once the collection is handed over to the user.
     pub is_released: bool,
+    #[serde(default)]
+    pub deleted: Deleted,
+    /// The number of objects in the restored tenants beyond those of the archive.
+    #[serde(default)]
+    pub others: u64,
+    /// Set once it is decided whether the alias moves.
+    #[serde(default)]
+    pub is_switched: Option<bool>,
+}
+
+/// What has become of the objects that `--replace` was to delete.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Deleted {
+    pub gone: u64,
+    /// They were changed after the comparison, and are kept.
+    pub changed: u64,
 }
 
 impl RestoreFacts {
@@ -142,6 +164,23 @@ impl MemberFacts {
         self.shortfalls = self.taken()?.tenants.iter().filter_map(shortfall).collect();
         self.counted = Some(counts.values().sum());
         self.deactivated = deactivated;
+        Ok(())
+    }
+
+    /// Records how many more objects than the archive these tenants hold, and those that it has filled.
+    pub fn count_others(
+        &mut self,
+        counts: &BTreeMap<Tenant, u64>,
+        tenants: BTreeSet<Tenant>,
+    ) -> Result<()> {
+        let taken = self.taken()?;
+        let mut archived = BTreeMap::from_iter(tenants.into_iter().map(|it| (it, 0)));
+        archived.extend(taken.tenants.iter().cloned());
+        archived.insert(Tenant::NONE, taken.expected.saturating_sub(taken.repeated));
+        let more = archived
+            .iter()
+            .filter_map(|(tenant, own)| counts.get(tenant)?.checked_sub(*own));
+        self.others = more.sum();
         Ok(())
     }
 

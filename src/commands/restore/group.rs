@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::archive::Archive;
 use crate::commands::receiver::bad_reference;
 use crate::commands::restore::request::{Part, identity};
+use crate::commands::restore::rollback::check_archive;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -37,6 +38,7 @@ impl Group {
             {
                 archive.place().0.keep_downloads(file);
             }
+            check_archive(request, &archive)?;
             let name = request.name_for(&archive);
             pairs.push((archive.header().collection.clone(), name.clone()));
             archives.push((archive, name));

@@ -21,10 +21,11 @@ use crate::commands::receiver::{
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::contents;
-use crate::commands::restore::precheck::selection::is_offloaded;
+use crate::commands::restore::precheck::selection::{archived_tenants, is_offloaded};
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::references::ReferenceSource;
+use crate::commands::restore::replace::SAVED_UNTIL;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Shape;
@@ -138,7 +139,12 @@ impl Member<'_> {
             false => sink.beginning_with(facts.taken()?.expected),
         };
         let sink = self.target.resolving(sink, self.existing_objects(facts)?)?;
-        Ok(sink.listing_in(self.stored_keys()?))
+        let saved_until = SAVED_UNTIL
+            .of_member(self.number)
+            .of(&self.target.folder.state()?)?;
+        Ok(sink
+            .sparing_updated_since(saved_until)
+            .listing_in(self.stored_keys()?))
     }
 
     /// Compares archived objects with those of the target.
@@ -214,7 +220,10 @@ impl Member<'_> {
         let mut counts = BTreeMap::from_iter(target.count_what_is_left().await?);
         counts.extend(target.count_inactive(&inactive).await?);
         lookup::warn_of_slow_counts(self.session, &target.client);
+        let restored = archived_tenants(&self.archive, &facts.taken()?.selection)?;
         let mut uncounted = facts.uncounted(&counts)?;
+        uncounted.retain(|it| !self.request.replace || restored.contains(it));
+        facts.count_others(&counts, restored)?;
         if !uncounted.is_empty() {
             // A deleted tenant is a loss; an inactive one may be complete.
             let tenants = target.client.tenants(&target.name).await?;
@@ -284,12 +293,12 @@ impl Member<'_> {
             return target.remember_what_is_left().await;
         }
         let aliases = match self.request.name {
-            None if self.request.retry.is_none() => self.archive.aliases(),
+            None if self.request.retry.is_none() => self.request.other_aliases(&self.archive),
             // The aliases belong to the collection with the old name.
-            _ => &[],
+            _ => Vec::new(),
         };
         let left = target
-            .settle(facts.made()?, tenants, aliases, self.version)
+            .settle(facts.made()?, tenants, &aliases, self.version)
             .await?;
         facts.settle(left);
         facts.is_kept_active = stays_active;

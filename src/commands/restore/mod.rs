@@ -16,10 +16,13 @@ mod plan;
 mod precheck;
 mod questions;
 mod references;
+mod replace;
 mod report;
 mod request;
 mod retry;
+mod rollback;
 mod searchable;
+mod switch;
 mod verb;
 
 use std::sync::Arc;
@@ -35,8 +38,8 @@ use super::inventory::reading::ArchivesInUse;
 use super::live::identity::{Guard, check_address};
 use super::live::{indexes, lookup};
 use super::receiver::{
-    self, Caution, Existing, Indexing, NewModel, Rules, Target, Wanted, Wording, check_lacks,
-    check_modules, subject_of, take_back_all, to_server, warn_of_erased,
+    self, Additions, Caution, Existing, Indexing, NewModel, Rules, Target, Wanted, Wording,
+    check_lacks, check_modules, subject_of, take_back_all, to_server, warn_of_erased,
 };
 use super::request::{RestoreOptions, Work};
 use super::session::question::{Question, Risk};
@@ -58,6 +61,8 @@ use member::Member;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
 pub(super) use questions::{cost_questions, merge_questions};
+use replace::start::Start;
+use replace::survey::Survey;
 pub(super) use request::with_noted_wishes;
 use retry::Copied;
 pub(super) use retry::{for_rejects, with_own_rejects};
@@ -68,6 +73,14 @@ impl RestoreOptions {
     fn name_for(&self, archive: &Archive) -> CollectionName {
         let archived = || archive.header().collection.clone();
         self.name.clone().unwrap_or_else(archived)
+    }
+
+    /// The archived aliases without that of `--switch-alias`.
+    fn other_aliases(&self, archive: &Archive) -> Vec<String> {
+        let all = archive.aliases().iter();
+        all.filter(|it| Some(*it) != self.switch_alias.as_ref())
+            .cloned()
+            .collect()
     }
 
     /// True if existing objects that differ may be kept.
@@ -131,6 +144,10 @@ pub(super) struct ArchivePlan {
     contents: OnceCell<contents::Contents>,
     /// Empty for a job that continues.
     cautions: Vec<Caution>,
+    /// With `--replace`, unless the collection is missing or the job continues.
+    survey: Option<Survey>,
+    /// The collection that the alias of `--switch-alias` leads to now.
+    aliased: Option<CollectionName>,
 }
 
 impl ArchivePlan {
@@ -184,6 +201,10 @@ impl ArchivePlan {
         let steps = [
             writes.then_some(Step::WriteObjects),
             creates_tenants.then_some(Step::CreateTenants),
+            self.survey
+                .as_ref()
+                .filter(|it| it.extra > 0)
+                .map(|_| Step::DeleteObjects),
         ];
         permissions::check(session, client, name.as_str(), &steps).await?;
         questions::check_cost(session, self, earlier).await
@@ -199,7 +220,13 @@ impl ArchivePlan {
                 && entry.count > 0
                 && self.selection.has(&entry.tenant)
         };
-        let filled = entries.filter(is_filled);
+        let mut filled = Vec::from_iter(entries.filter(is_filled).map(|it| it.tenant.clone()));
+        if request.replace {
+            // An unreadable definition was refused earlier.
+            filled.extend(
+                selection::archived_tenants(&self.archive, &self.selection).unwrap_or_default(),
+            );
+        }
         Existing {
             session,
             client: &self.client,
@@ -209,7 +236,8 @@ impl ArchivePlan {
             wanted: self.is_in_group.then_some(&self.fitted.definition),
             rules: request.rules(&self.archive),
             filled: filled
-                .filter_map(|entry| entry.tenant.name().map(str::to_owned))
+                .iter()
+                .filter_map(|tenant| tenant.name().map(str::to_owned))
                 .collect(),
         }
     }
@@ -276,6 +304,7 @@ fn may_continue(session: &Session, identity: &Identity) -> bool {
 
 pub(crate) struct RestoreOperation<'a> {
     session: &'a Session,
+    server: Server,
     client: Arc<Client>,
     requests: Vec<RestoreOptions>,
     group: Group,
@@ -292,9 +321,17 @@ impl<'a> RestoreOperation<'a> {
     pub fn open(
         session: &'a Session,
         server: &Server,
-        requests: Vec<RestoreOptions>,
+        mut requests: Vec<RestoreOptions>,
     ) -> Result<Self> {
+        for request in &mut requests {
+            rollback::check_options(request)?;
+            request.merge |= request.replace;
+            if let Some(alias) = &mut request.switch_alias {
+                *alias = CollectionName::parse(alias)?.to_string();
+            }
+        }
         Ok(RestoreOperation {
+            server: server.clone(),
             group: Group::of(session, &requests)?,
             client: server.client(Role::Target)?,
             session,
@@ -316,12 +353,19 @@ impl<'a> RestoreOperation<'a> {
             let look = || client.collection(&part.name);
             let there = policy.run("find the collection", look).await?;
             let part = part.completed(request, &there)?;
-            let fitted = to_server(&part.wanted.definition, &version)?;
+            let mut fitted = to_server(&part.wanted.definition, &version)?;
+            if let (Collection::Found(found), true) = (&there, request.replace) {
+                // An import may have added properties, and the server cannot remove one.
+                let later = Additions::of(found, &fitted.definition)?;
+                fitted.definition = later.in_addition_to(&fitted.definition)?;
+            }
             all.push(ArchivePlan {
                 request: request.clone(),
                 selection: selection::selection(request, &part.archive, &fitted.definition)?,
                 contents: OnceCell::new(),
                 cautions: Vec::new(),
+                survey: None,
+                aliased: None,
                 fitted,
                 member,
                 is_in_group: group.identity.is_group(),
@@ -336,6 +380,27 @@ impl<'a> RestoreOperation<'a> {
         }
         group::check_has_tenants(&all)?;
         Ok(all)
+    }
+
+    /// Compares the collections that are replaced, unless the earlier job has the lists that the user has confirmed.
+    async fn take_surveys(
+        &self,
+        group: &mut [ArchivePlan],
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
+        let mut is_confirmed = true;
+        for planned in group.iter().filter(|it| it.request.replace) {
+            is_confirmed =
+                is_confirmed && planned.existing(self.session).is_confirmed(earlier).await?;
+        }
+        if is_confirmed || earlier.is_some_and(Earlier::is_refused) {
+            return Ok(());
+        }
+        for planned in group.iter_mut().filter(|it| it.request.replace) {
+            let taken = Box::pin(planned.take_survey(self.session, earlier)).await;
+            taken.map_err(|error| error.of_member(planned.member))?;
+        }
+        Ok(())
     }
 }
 
@@ -376,14 +441,16 @@ impl Operation for RestoreOperation<'_> {
         if !earlier.is_some_and(|it| it.continues() || it.is_refused()) {
             for planned in &mut group {
                 planned.cautions = planned.find_cautions(self.session).await?;
+                Box::pin(planned.plan_switch(self.session)).await?;
             }
         }
+        self.take_surveys(&mut group, earlier).await?;
         Ok(group)
     }
 
     async fn repeat(&self, group: &Vec<ArchivePlan>, finished: &State) -> Result<Option<Outcome>> {
-        // Rejects may be sent any number of times.
-        if self.is_retry() {
+        // Rejects may be sent any number of times, and a collection may need the same archive again.
+        if self.is_retry() || self.requests.iter().any(|it| it.replace) {
             return Ok(None);
         }
         already_done::answer_again(self.session, &self.client, group, finished).await
@@ -407,6 +474,7 @@ impl Operation for RestoreOperation<'_> {
             return Ok(Vec::new());
         }
         let mut all = questions::merge_questions(self.session, group, earlier).await?;
+        all.extend(questions::switch_questions(group, earlier));
         all.extend(questions::cost_questions(self.session, group, earlier).await?);
         Ok(all)
     }
@@ -465,6 +533,14 @@ impl Operation for RestoreOperation<'_> {
                 .iter_mut()
                 .for_each(|planned| drop(planned.contents.take()));
         }
+        let lacks_survey = |it: &ArchivePlan| {
+            it.request.replace && it.survey.is_none() && matches!(it.there, Collection::Found(_))
+        };
+        if let Some(earlier) = earlier.filter(|_| group.iter().any(lacks_survey)) {
+            return Err(earlier
+                .needs_confirmation()
+                .with_hint("pass --restart to see and confirm the plan"));
+        }
         let targets = at_work(group).map(|planned| planned.existing(self.session));
         receiver::make_room(targets.collect(), earlier).await
     }
@@ -476,7 +552,22 @@ impl Operation for RestoreOperation<'_> {
     async fn begin(&self, group: &mut Vec<ArchivePlan>, new: NewJob<'_>) -> Result<Claimed> {
         let requests = &self.requests;
         let copied = Copied::of(self.session, self.key(), group).await?;
-        let fill = |folder: &JobFolder| copied.iter().try_for_each(|copied| copied.save(folder));
+        // A backup is a job of its own. Its resume continues with the restore.
+        let driver = Driver {
+            step_of: Some(self.work()),
+            access: None,
+            ..new.driver.clone()
+        };
+        let mut starts = Vec::new();
+        for planned in &*group {
+            starts.extend(
+                Box::pin(Start::prepare(&driver, &self.server, self.key(), planned)).await?,
+            );
+        }
+        let fill = |folder: &JobFolder| {
+            starts.iter().try_for_each(|start| start.save(folder))?;
+            copied.iter().try_for_each(|copied| copied.save(folder))
+        };
         new.create(self.key().clone(), fill, |state| {
             if requests.iter().any(|request| request.verify) {
                 stage::WANTED.set(state);
@@ -488,6 +579,8 @@ impl Operation for RestoreOperation<'_> {
             state.address = Some(self.client.address().to_owned());
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
+            starts.iter().for_each(|start| start.note(state));
+            group.iter().for_each(|planned| planned.note_switch(state));
             if let Some(copied) = &copied {
                 copied.note(state);
             }

@@ -28,6 +28,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
     let (archive, name) = (&planned.archive, &planned.name);
     let path = request.archive.display();
     let mut plan = Plan::new(match &request.retry {
+        None if request.replace => format!("make collection `{name}` equal to `{path}`"),
         None => format!("restore `{path}` as collection `{name}`"),
         Some(retry) => format!(
             "send the rejected objects of job {} to collection `{name}` again",
@@ -63,7 +64,8 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
-    let aliases = archive.aliases();
+    planned.describe_switch(&mut plan);
+    let aliases = request.other_aliases(archive);
     if !aliases.is_empty() && request.retry.is_none() {
         let fate = match request.name {
             None => "created, unless another collection has them",
@@ -76,6 +78,12 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         );
     }
     plan.field("conflicts", conflicts);
+    if let Some(survey) = &planned.survey {
+        survey.describe(&mut plan);
+    }
+    if let Some(destination) = &request.backup_to {
+        plan.words("backup first", destination.display());
+    }
     if let Some(erased) = omissions::erased(planned) {
         plan.words("erased", erased);
     }

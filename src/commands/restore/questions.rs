@@ -2,6 +2,7 @@
 //! compute, and objects without `properties`.
 
 use crate::commands::earlier::Earlier;
+use crate::commands::live::lookup;
 use crate::commands::receiver::{NewModel, reads_references};
 use crate::commands::restore::plan::plan;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
@@ -9,6 +10,7 @@ use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::weaviate::Collection;
 
 /// One question for each collection in which a merge may overwrite data.
 pub(in crate::commands) async fn merge_questions(
@@ -19,11 +21,29 @@ pub(in crate::commands) async fn merge_questions(
     let mut questions = Vec::new();
     for planned in group.iter().filter(|planned| planned.request.merge) {
         let existing = planned.existing(session);
-        if !existing.is_confirmed(earlier).await? && existing.has_data().await? {
-            questions.push(Risk::DataLoss(planned.name.clone()).of(plan(planned)));
+        if planned.survey.is_some()
+            || !existing.is_confirmed(earlier).await? && existing.has_data().await?
+        {
+            let mut plan = plan(planned);
+            if planned.survey.as_ref().is_some_and(|it| it.extra > 0) {
+                lookup::describe_referring(session, &planned.client, &planned.name, &mut plan)
+                    .await?;
+            }
+            questions.push(Risk::DataLoss(planned.name.clone()).of(plan));
         }
     }
     Ok(questions)
+}
+
+/// One question for each collection that applications will no longer see.
+pub(super) fn switch_questions(group: &[ArchivePlan], earlier: Option<&Earlier>) -> Vec<Question> {
+    // A new name that is taken is refused without a question.
+    let possible = group
+        .iter()
+        .filter(|it| earlier.is_some() || matches!(it.there, Collection::Missing));
+    possible
+        .filter_map(|it| Some(Risk::DataLoss(it.aliased.clone()?).of(plan(it))))
+        .collect()
 }
 
 /// One question for each collection whose server would compute vectors, because that costs money.

@@ -45,6 +45,7 @@ impl Member<'_> {
         let expired = self.target.rules.expired(facts.taken()?.expired);
         notes.extend(expired.map(|it| it.text));
         notes.extend(conflicts.sentence());
+        verdict = verdict.max(self.judge_others(tally, conflicts, facts, notes));
         if self.request.retry.is_some() && conflicts.kept > 0 {
             notes.push(format!(
                 "not sent again, because others have written them since: {}",
@@ -63,7 +64,50 @@ impl Member<'_> {
             notes.extend(found.findings.iter().cloned());
             verdict = verdict.max(found.verdict);
         }
-        Ok(verdict)
+        Ok(verdict.max(self.judge_switch(facts, notes)?))
+    }
+
+    /// Adds what has become of the objects that the archive lacks.
+    fn judge_others(
+        &self,
+        tally: Tally,
+        conflicts: FoundConflicts,
+        facts: &MemberFacts,
+        notes: &mut Vec<String>,
+    ) -> Verdict {
+        let (request, mut verdict) = (&self.request, Verdict::Complete);
+        if !request.replace {
+            if request.merge && request.retry.is_none() && facts.others > 0 {
+                let least = if tally.rejected > 0 { "at least " } else { "" };
+                notes.push(format!(
+                    "other objects that stay in the collection: {least}{}",
+                    grouped(facts.others)
+                ));
+            }
+            return verdict;
+        }
+        notes.push(format!(
+            "deleted: {} that the archive lacks",
+            counted(facts.deleted.gone, "object")
+        ));
+        for (count, what, when) in [
+            (
+                facts.others.max(facts.deleted.changed),
+                "deleted",
+                "created or changed after the comparison",
+            ),
+            (
+                conflicts.kept,
+                "overwritten",
+                "changed after the backup of --backup-to",
+            ),
+        ] {
+            if count > 0 {
+                notes.push(format!("not {what}: {} {when}", counted(count, "object")));
+                verdict = Verdict::Incomplete;
+            }
+        }
+        verdict
     }
 
     fn judge_counts(
@@ -89,7 +133,7 @@ impl Member<'_> {
             verdict = Verdict::Different;
         }
         // If the collection already held objects, the counts only show that it did not shrink.
-        let least = if before == 0 {
+        let least = if before == 0 || self.request.replace {
             stored
         } else {
             before.max(stored)
@@ -112,7 +156,7 @@ impl Member<'_> {
                 grouped(least)
             ));
             verdict = Verdict::Different;
-        } else if before == 0 && after > accepted + rejected {
+        } else if before == 0 && after > accepted + rejected && !self.request.replace {
             notes.push(format!(
                 "the collection holds {} too many: another program writes to it",
                 counted(after - accepted - rejected, "object")

@@ -97,6 +97,17 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     if request.skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
+    let yes = |name: &str| (name.to_owned(), "yes".to_owned());
+    settings.extend(request.replace.then(|| yes("replace")));
+    settings.extend(request.backup_to.as_ref().map(|_| yes("backup first")));
+    for (request, name) in requests.iter().zip(&names) {
+        settings.extend(
+            request
+                .switch_alias
+                .clone()
+                .map(|alias| (format!("alias of {name}"), alias)),
+        );
+    }
     settings.extend(request.retry.iter().map(Retry::setting));
     let retry = request.retry.as_ref();
     Ok(request.subset.identify(Identity {
@@ -114,5 +125,6 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
 
 /// Adds what any run of the job has asked for.
 pub(in crate::commands) fn with_noted_wishes(request: &mut RestoreOptions, state: &State) {
-    request.verify |= stage::WANTED.is_in(state);
+    // The backup of `--backup-to` records the restore as its request, and always verifies.
+    request.verify |= state.spec.identity.kind == JobKind::Restore && stage::WANTED.is_in(state);
 }

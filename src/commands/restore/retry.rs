@@ -105,6 +105,7 @@ fn restrict(
     };
     for (member, request) in (0..).zip(requests) {
         request.merge = true;
+        (request.replace, request.backup_to, request.switch_alias) = (false, None, None);
         // They were selected then.
         request.subset.ids = None;
         if began.is_none() {

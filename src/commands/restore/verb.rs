@@ -9,6 +9,7 @@ use crate::commands::receiver::{Finished, FoundConflicts, dependents, with_compl
 use crate::commands::restore::dangling::find_dangling;
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts, Stage};
 use crate::commands::restore::member::Member;
+use crate::commands::restore::replace::deletion::delete_surplus;
 use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
@@ -169,6 +170,40 @@ impl<'a> Restore<'a> {
         Ok(())
     }
 
+    /// Moves all aliases or none. A collection that has failed leaves the decision to a later run.
+    async fn switch_aliases(&self, job: &Job, facts: &mut RestoreFacts) -> Result<()> {
+        if !job.set_aside.is_empty() {
+            return Ok(());
+        }
+        self.judge(job, facts)?;
+        // Until the aliases have moved, no error may call a collection complete.
+        let finished = std::mem::take(&mut *self.finished.lock());
+        let mut is_due = finished.iter().all(|it| it.verdict == Verdict::Complete);
+        let mut has_begun = false;
+        for member in &self.members {
+            is_due &= member.target.is_searchable()?;
+            has_begun |= member.is_switched().await?;
+        }
+        if is_due && !has_begun {
+            for member in &self.members {
+                member.target.guard.check().await?;
+                member.activate_used_tenants().await?;
+            }
+        }
+        for (member, facts) in self.members.iter().zip(&mut facts.members) {
+            if let Some(alias) = &member.request.switch_alias {
+                if is_due {
+                    member
+                        .target
+                        .switch_alias(&member.session.context().policy, alias)
+                        .await?;
+                }
+                facts.is_switched = Some(is_due || member.is_switched().await?);
+            }
+        }
+        Ok(())
+    }
+
     /// Writes the report of a run in which only some collections were finished.
     pub fn report_failure(&self, error: &Error) -> Result<()> {
         let mut judged = self.judged.lock().clone();
@@ -212,7 +247,15 @@ async fn run_one(
     is_needed_later: bool,
 ) -> Result<()> {
     match stage {
-        Stage::Create => {}
+        Stage::Delete if member.request.replace => {
+            facts.deleted = Box::pin(delete_surplus(
+                &member.target,
+                &facts.made()?.definition,
+                member.number,
+            ))
+            .await?;
+        }
+        Stage::Create | Stage::Delete | Stage::Switch => {}
         Stage::CheckConflicts => member.refuse_conflicts(facts).await?,
         Stage::CreateTenants => {
             member
@@ -267,6 +310,16 @@ impl Verb for Restore<'_> {
             // Also if a later run is the first to ask for it, after all other stages.
             stages.insert(2, Stage::Verify);
         }
+        if self.members.iter().any(|it| it.request.replace) {
+            stages.insert(0, Stage::Delete);
+        }
+        if self
+            .members
+            .iter()
+            .any(|it| it.request.switch_alias.is_some())
+        {
+            stages.push(Stage::Switch);
+        }
         Ok(stages)
     }
 
@@ -292,6 +345,10 @@ impl Verb for Restore<'_> {
         let mut facts = facts.of_members(self.members.len());
         if matches!(stage, Stage::Create) {
             self.create(job, &mut facts).await?;
+            return Ok(facts);
+        }
+        if matches!(stage, Stage::Switch) {
+            Box::pin(self.switch_aliases(job, &mut facts)).await?;
             return Ok(facts);
         }
         if matches!(stage, Stage::Count) {

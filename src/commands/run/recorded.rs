@@ -121,6 +121,9 @@ impl Recorded {
                 all.iter_mut()
                     .for_each(|it| restore::with_noted_wishes(it, job));
                 restore::with_own_rejects(jobs, job, all)?;
+                if all.iter().any(|it| it.replace) {
+                    request.is_forced &= age(job.started_at()?) <= request.limits.resume_within;
+                }
             }
             Work::Copy(all) => (0..)
                 .zip(all)

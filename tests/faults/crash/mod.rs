@@ -13,5 +13,6 @@ mod groups;
 mod migrations;
 mod order;
 mod pictures;
+mod rollbacks;
 mod scene;
 mod stale;

@@ -138,7 +138,7 @@ async fn resume_all(scene: &Scene, pictures: &[Picture], end: &End) {
     }
     let verb = match scene.deed {
         Deed::Backup(format, _) => format!("backup to {}", format.name()),
-        Deed::Restore(_) => "restore".to_owned(),
+        Deed::Restore(_) | Deed::Rollback(_) => "restore".to_owned(),
         Deed::Clear(method) => format!("clear {}", method.name()),
         Deed::Group(_) => "restore of a group".to_owned(),
         Deed::Copy | Deed::Migration | Deed::GroupMigration(_) => "copy".to_owned(),
@@ -183,7 +183,11 @@ pub fn check_batches(scene: &Scene, picture: &Picture, ear: &Ear, moment: &str) 
     let there = match scene.deed {
         Deed::Restore(_) => stored_in(picture, COLLECTION),
         Deed::Copy | Deed::Migration => stored_in(picture, "Copy"),
-        Deed::Backup(..) | Deed::Clear(_) | Deed::Group(_) | Deed::GroupMigration(_) => 0,
+        Deed::Backup(..)
+        | Deed::Rollback(_)
+        | Deed::Clear(_)
+        | Deed::Group(_)
+        | Deed::GroupMigration(_) => 0,
     };
     let most = ear.kept.lock().unwrap().accepted + u64::from(scene.workers * scene.batch);
     assert!(there <= most, "{moment}: {there} of {most} were there");

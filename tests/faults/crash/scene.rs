@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use elysiactl::api::RestoreOptions;
 use elysiactl::archive::Format;
 use elysiactl::commands::{
     self, BackupRequest, BlockWrites, ClearMethod, ClearRequest, CopyRequest, Outcome,
@@ -30,6 +31,8 @@ pub const COLLECTION: &str = "Article";
 pub enum Deed {
     Backup(Format, Codec),
     Restore(PathBuf),
+    /// A restore that replaces a collection, or switches an alias.
+    Rollback(Box<RestoreOptions>),
     /// One job that restores several archives.
     Group(Vec<PathBuf>),
     Clear(ClearMethod),
@@ -137,6 +140,9 @@ impl Scene {
             Deed::Group(archives) => {
                 api::restore_group(&session, &self.group_requests(server, archives)).await
             }
+            Deed::Rollback(options) => {
+                api::restore_with(&session, &self.reach(server), options).await
+            }
             Deed::Clear(method) => self.clear(&session, server, *method).await,
             Deed::Copy | Deed::Migration | Deed::GroupMigration(_) => {
                 api::copy_group(&session, &self.copy_requests(server)).await
@@ -223,6 +229,17 @@ impl Scene {
             Deed::Restore(_) => api::restore(&session, &self.restore_request(&server)).await,
             Deed::Group(archives) => {
                 api::restore_group(&session, &self.group_requests(&server, archives)).await
+            }
+            Deed::Rollback(options) => {
+                let watching = camera.clone();
+                sandbox.on_request(move |request| {
+                    if request.status.is_some()
+                        && (request.method == "PUT" || request.method == "DELETE")
+                    {
+                        watching.shoot(format!("after {} {}", request.method, request.path));
+                    }
+                });
+                api::restore_with(&session, &server, options).await
             }
             Deed::Copy => api::copy_group(&session, &self.copy_requests(&server)).await,
             Deed::Migration | Deed::GroupMigration(_) => {

@@ -34,7 +34,7 @@ class Case:
     def obstacle(self, servers, options):
         """The reason why this case cannot run, or None."""
         kind, version = KINDS[self.kind], servers.version()
-        if version < kind.since or (self.job == "move" and version < (1, 32)):
+        if version < kind.since or (self.job in ("move", "replace", "switch") and version < (1, 32)):
             return "the server is too old"
         if kind.needs_async and not servers.is_async:
             return "it needs ASYNC_INDEXING"
@@ -42,7 +42,7 @@ class Case:
             return "it needs --earlier-program"
         if self.job == "repair" and len(servers.nodes) > 1:
             return "a cut leaves no holes in replicas"
-        if not kind.vectors and self.job in ("merge", "lost-state", "sync", "repair"):
+        if not kind.vectors and self.job in ("merge", "replace", "lost-state", "sync", "repair"):
             return "without a vector, only the job that creates a collection can mend every index"
         return None
 

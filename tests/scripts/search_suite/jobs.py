@@ -2,10 +2,11 @@
 
 import shutil
 
-from cluster import wait_until
+from cluster import call, wait_until
 
 from .faults import CRASH_AFTER
 from .judge import findings
+from .searcher import searching
 
 
 def fill(run, name, objects):
@@ -107,6 +108,42 @@ def move(run):
     assert {"alias": alias, "class": run.target} in aliases, "the alias has not moved"
 
 
+def spoil(run, name):
+    """Creates a collection after a bad import, with an alias. Returns the alias and the objects."""
+    count, alias = len(run.objects), f"Live{run.target}"
+    objects = older_objects(run) + [run.kind.object(at) for at in range(count, count + count // 10)]
+    fill(run, name, objects)
+    run.servers.wait_for_index(name)
+    run.servers.write(name, objects)  # flushes the logs of the indexes
+    run.servers.call("POST", "aliases", {"alias": alias, "class": name})
+    for port in map(run.servers.port, run.servers.nodes):
+        wait_until("a node lacks the alias", lambda port=port: call(port, "GET", f"schema/{alias}/shards")[0] == 200)
+    return alias, objects
+
+
+def ids_in(objects, tenant):
+    return {one["id"] for one in objects if one["tenant"] == tenant}
+
+
+def replace(run):
+    """The objects that the import has not touched are found all the time."""
+    words = [*restore_words(run), "--replace", "--force"]
+    alias, _ = spoil(run, run.target)
+    with searching(run, alias, lambda tenant, found: found >= ids_in(run.objects[: len(run.objects) // 10], tenant)):
+        run.finish(words)
+    judge(run, is_created=False)
+
+
+def switch(run):
+    """Each search finds all of the old collection, or all of the archive."""
+    words = restore_words(run)
+    alias, old = spoil(run, run.source)
+    with searching(run, alias, lambda tenant, found: found in (ids_in(old, tenant), ids_in(run.objects, tenant))):
+        run.finish([*words, "--switch-alias", alias, "--force"])
+    judge(run)
+    assert {"alias": alias, "class": run.target} in run.servers.call("GET", "aliases")["aliases"], "the alias has not moved"
+
+
 def sync(run):
     """The second run of a sync, which adds, changes and deletes objects."""
     words, extra = ["copy", run.source, run.target, "--sync"], run.kind.object(len(run.objects))
@@ -124,6 +161,8 @@ JOBS = {
     "lost-state": lost_state,
     "copy": copy,
     "move": move,
+    "replace": replace,
+    "switch": switch,
     "sync": sync,
     "earlier": earlier,
 }

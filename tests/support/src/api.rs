@@ -93,3 +93,17 @@ pub async fn clear(session: &Session, it: &ClearRequest, is_agreed: bool) -> Res
     let runner = runner(session, &it.connection).confirm(move |_| is_agreed);
     run(runner, session, Request::clear([options])).await
 }
+
+/// Agrees to every question.
+pub async fn restore_with(
+    session: &Session,
+    server: &Connection,
+    options: &RestoreOptions,
+) -> Result<Outcome> {
+    run(
+        runner(session, server).confirm(|_| true),
+        session,
+        Request::restore([options.clone()]),
+    )
+    .await
+}

@@ -12,11 +12,13 @@ use serde_json::{Value, json};
 use super::end::{End, Seen};
 use super::late::{LATE, Lacking, SLOWEST_WRITE};
 use super::merge::{Computed, Judge, Judgement};
+use super::surplus::Surplus;
 use super::{DiffRequest, Everything, Wanted, compare};
 use crate::archive::{Archive, Selection};
 use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::inventory::reading::ArchivesInUse;
 use crate::commands::inventory::record;
+use crate::commands::listing::versions::Versions;
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::presence::{Obstacle, Presence};
@@ -27,6 +29,7 @@ use crate::format::Digest;
 use crate::job::Verdict;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, IdSet, Key, Renames, Times};
+use crate::sync::Mutex;
 use crate::weaviate::{Client, Replicas, with_names};
 
 /// The maximum number of differences that are listed at the end of a job.
@@ -197,6 +200,39 @@ async fn compare_restored(
 pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Result<bool> {
     let found = compare_restored(session, part, &Part, None).await?;
     Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
+}
+
+/// Compares everything, and records in `surplus` the objects that the archive lacks.
+pub(crate) async fn find_surplus(
+    session: &Session,
+    part: RestoredPart<'_>,
+    surplus: Option<&Versions>,
+) -> Result<Comparison> {
+    let judge = Replaced {
+        surplus: surplus.map(|file| Mutex::new(Surplus::into_file(file))),
+    };
+    let found = compare_restored(session, part, &judge, None).await?;
+    judge.surplus.iter().try_for_each(|it| it.lock().finish())?;
+    Ok(found)
+}
+
+struct Replaced<'a> {
+    surplus: Option<Mutex<Surplus<'a>>>,
+}
+
+impl Judge for Replaced<'_> {
+    fn start(&self) {
+        if let Some(surplus) = &self.surplus {
+            surplus.lock().clear();
+        }
+    }
+
+    fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
+        if let (Change::Extra, Some(times), Some(surplus)) = (change, times, &self.surplus) {
+            surplus.lock().add(key, times.updated);
+        }
+        Judgement::Differs
+    }
 }
 
 struct Part;

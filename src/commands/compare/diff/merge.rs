@@ -35,6 +35,9 @@ pub(super) trait Judge: Sync {
         self.judge(change, key, times[1])
     }
 
+    /// The objects are compared from the beginning: earlier judgements are void.
+    fn start(&self) {}
+
     /// Vectors that only one end needs to have.
     fn computed(&self) -> Option<&Computed> {
         None

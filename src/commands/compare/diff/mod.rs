@@ -15,6 +15,7 @@ mod reading;
 mod report;
 mod sentence;
 mod sort;
+mod surplus;
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -40,8 +41,8 @@ pub(crate) use late::{LATE, Lacking, SLOWEST_WRITE};
 pub(crate) use live::verify_cluster;
 pub use live::verify_live;
 pub(crate) use live::{
-    DELETED_SINCE, RestoredPart, SinceBackup, another_life, is_part_of, of_target, verify_backup,
-    verify_restore, verify_restore_activating,
+    DELETED_SINCE, RestoredPart, SinceBackup, another_life, find_surplus, is_part_of, of_target,
+    verify_backup, verify_restore, verify_restore_activating,
 };
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
 
@@ -300,6 +301,7 @@ impl Ends {
         found: &mut Comparison,
         unsorted: bool,
     ) -> Result<(), Stop> {
+        judge.start();
         let ranges = match unsorted {
             true => vec![Bounds::ALL_KEYS],
             false => self.one.ranges_with(&self.two, &session.tuning),

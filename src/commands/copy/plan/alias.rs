@@ -3,36 +3,13 @@
 
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::request::{ALIAS, ALIASED};
+pub(in crate::commands::copy) use crate::commands::receiver::look_up_alias as look_up;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::Member;
 use crate::journal::State;
 use crate::model::CollectionName;
-use crate::weaviate::{Client, Collection};
-
-/// The collection that an alias leads to, if the alias exists. Refuses the name of a collection.
-pub(in crate::commands::copy) async fn look_up(
-    session: &Session,
-    client: &Client,
-    alias: &str,
-) -> Result<Option<CollectionName>> {
-    let (alias, policy) = (CollectionName::parse(alias)?, session.context().policy);
-    if let Collection::Found(_) = policy
-        .run("find the alias", || client.collection(&alias))
-        .await?
-    {
-        let message = format!(
-            "`{alias}` at {} is a collection and cannot become an alias",
-            client.address()
-        );
-        return Err(Error::new(Kind::TargetRefused, message)
-            .with_kept("nothing was changed")
-            .with_hint("pass another name to --switch-alias"));
-    }
-    policy
-        .run("find the alias", || client.alias_target(&alias))
-        .await
-}
+use crate::weaviate::Client;
 
 /// The error for a copy into a target that is in use.
 pub(in crate::commands::copy) fn in_use(alias: &str, target: &CollectionName) -> Error {

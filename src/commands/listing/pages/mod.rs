@@ -35,6 +35,7 @@ pub(crate) struct Pages<R> {
     objects: u32,
     /// True if the page size no longer changes, so that the next page can be read ahead.
     is_settled: bool,
+    reads_ahead: bool,
     /// The page size learned from time-outs.
     portion: Portion,
 }
@@ -59,8 +60,15 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
             most,
             objects: FIRST_PAGE.min(most.objects),
             is_settled: false,
+            reads_ahead: true,
             portion: Portion::default(),
         }
+    }
+
+    /// For a caller that needs each page as it is when it is asked for.
+    pub fn without_reading_ahead(mut self) -> Self {
+        self.reads_ahead = false;
+        self
     }
 
     /// Keeps this rate.
@@ -113,7 +121,7 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
             let most = u32::try_from(self.portion.most()).unwrap_or(u32::MAX);
             budget.objects = budget.objects.min(most);
             budget.is_bounded = self.portion.is_below(self.most.objects as usize);
-            budget.prefetch_next = self.is_settled && !budget.is_bounded;
+            budget.prefetch_next = self.reads_ahead && self.is_settled && !budget.is_bounded;
             let began = Instant::now();
             let error = match self.source.fetch(lane, &lane.cursor, budget).await {
                 Ok(page) => {

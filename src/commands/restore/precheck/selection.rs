@@ -67,7 +67,7 @@ impl Precheck<'_> {
             tenants = ids_by_tenant(contents, &selection);
         }
         if retry.is_none() {
-            left_out.extend(self.lost_anyway(expected)?);
+            left_out.extend(self.lost_anyway(&selection, expected)?);
         }
         Ok(SelectedPart {
             selection,
@@ -136,7 +136,7 @@ impl Precheck<'_> {
     }
 
     /// What a restore of this archive can never bring back, one sentence each.
-    fn lost_anyway(&self, objects: u64) -> Result<Vec<String>> {
+    fn lost_anyway(&self, selection: &Selection, objects: u64) -> Result<Vec<String>> {
         let mut lost = Vec::new();
         let has_offloaded_status =
             |status: &str| serde_json::from_value(status.into()).is_ok_and(is_offloaded);
@@ -146,6 +146,7 @@ impl Precheck<'_> {
             .iter()
             .filter(|tenant| has_offloaded_status(&tenant.status))
             .map(|tenant| tenant.name.as_str())
+            .filter(|name| selection.has(&Tenant::named(name)))
             .collect();
         if !offloaded.is_empty() {
             lost.push(format!(
@@ -157,7 +158,7 @@ impl Precheck<'_> {
         let skipped: Vec<&str> = skipped
             .into_iter()
             .map(String::as_str)
-            .filter(|name| !offloaded.contains(name))
+            .filter(|name| !offloaded.contains(name) && selection.has(&Tenant::named(name)))
             .collect();
         if !skipped.is_empty() {
             lost.push(format!(
@@ -172,6 +173,27 @@ impl Precheck<'_> {
 
 pub(in crate::commands::restore) fn is_offloaded(status: TenantStatus) -> bool {
     !matches!(status, TenantStatus::Hot | TenantStatus::Cold)
+}
+
+/// The selected tenants whose objects the backup has read; [`Tenant::NONE`] without tenants.
+pub(in crate::commands::restore) fn archived_tenants(
+    archive: &Archive,
+    selection: &Selection,
+) -> Result<BTreeSet<Tenant>> {
+    if archive.tenants().is_empty() && !archive.last_definition().has_tenants()? {
+        return Ok(BTreeSet::from([Tenant::NONE]));
+    }
+    let skipped = archive.skipped_tenants();
+    let was_readable =
+        |status: &str| serde_json::from_value(status.into()).is_ok_and(|it| !is_offloaded(it));
+    let read = archive
+        .tenants()
+        .iter()
+        .filter(|it| !skipped.contains(&it.name) && was_readable(&it.status));
+    Ok(read
+        .map(|it| Tenant::named(&it.name))
+        .filter(|it| selection.has(it))
+        .collect())
 }
 
 fn expected_of(contents: &Contents, selection: &Selection) -> u64 {

@@ -1,0 +1,64 @@
+//! `col restore --replace` of a collection in which one object in a hundred is spoilt, against its restore into HNSW.
+
+use elysiactl::weaviate::GrpcMethod;
+
+use crate::data::{DataSet, Ids};
+use crate::table::Table;
+use crate::{Failure, JSON_LINES, Run, ceiling, measure, set};
+
+pub const COLLECTION: &str = "BenchReplace";
+const RESTORE: &str = "col restore of D1 into HNSW";
+
+impl Run {
+    /// The index is built only once, by the restore. Each round spoils its result anew.
+    pub async fn restore_and_replace(&self, table: &mut Table) -> Result<(), Failure> {
+        let (data, folder) = (
+            set(COLLECTION, self.args.d1, 384),
+            tempfile::tempdir_in(&self.folder)?,
+        );
+        self.load(&data).await?;
+        let unindexed = self.archive(COLLECTION, JSON_LINES).await?;
+        self.server.drop_collection(COLLECTION).await?;
+        std::fs::write(
+            folder.path().join("index.json"),
+            r#"{"vectorIndexConfig": {"skip": false}}"#,
+        )?;
+        let mut restore = self.command_in(
+            folder.path(),
+            &self.server,
+            "col restore --schema-patch index.json",
+        )?;
+        restore.arg(unindexed);
+        table.add(RESTORE, "", 0.0, measure::watched(restore, data.objects)?);
+        let archive = self.archive(COLLECTION, JSON_LINES).await?;
+        for revision in 1..=self.args.rounds as u64 {
+            // Half of the bad import overwrites objects, and half has new ids.
+            for ids in [Ids::Random, Ids::OneSecond] {
+                let bad = DataSet {
+                    objects: data.objects / 200,
+                    ids,
+                    revision,
+                    ..data.clone()
+                };
+                ceiling::send(
+                    self.server.client().await?,
+                    GrpcMethod::BatchObjects,
+                    bad.batches(1_000),
+                    1,
+                )
+                .await?;
+            }
+            let mut replace =
+                self.command_in(folder.path(), &self.server, "col restore --replace --force")?;
+            replace.arg(&archive);
+            // The table compares rates: a fifth of the time is five times the rate.
+            table.add(
+                "col restore --replace, 1 % spoilt",
+                RESTORE,
+                5.0,
+                measure::watched(replace, data.objects)?,
+            );
+        }
+        self.server.drop_collection(COLLECTION).await
+    }
+}

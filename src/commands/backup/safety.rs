@@ -1,0 +1,122 @@
+//! `--backup-to`: the verified archive that is made before a job deletes or overwrites objects.
+
+use std::path::Path;
+
+use crate::archive::{Archive, Assurance, Format};
+use crate::commands::backup::{Follow, back_up, check_destination};
+use crate::commands::driver::Driver;
+use crate::commands::listing::reconcile;
+use crate::commands::live::assurance::check_provable;
+use crate::commands::request::BackupOptions;
+use crate::commands::session::Session;
+use crate::commands::session::server::Server;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::storage;
+use crate::weaviate::{Client, CollectionSource};
+
+pub(in crate::commands) struct SafetyBackup {
+    pub path: String,
+    /// The number of objects that were added or changed while it was made.
+    pub unarchived: u64,
+    /// Objects updated later are not in it; Unix milliseconds by the server's clock.
+    pub last_update: i64,
+    archive: Archive,
+}
+
+impl SafetyBackup {
+    /// Makes the archive in a job of its own. `verb` is what follows it.
+    pub async fn make(
+        driver: &Driver<'_>,
+        server: &Server,
+        client: &Client,
+        mut wanted: BackupOptions,
+        verb: &str,
+    ) -> Result<Self> {
+        let (session, unsaved) = (driver.session, |error| unsaved(error, verb));
+        // A single document is appended to, which object stores do not support.
+        let needs_folder = storage::is_remote(&wanted.destination)
+            || wanted.encrypt_to.is_some()
+            || wanted.is_append_only
+            || session.state.checkpoint().is_some();
+        wanted.format = if needs_folder {
+            Format::Jsonl
+        } else {
+            Format::Json
+        };
+        wanted.verify = true;
+        check_provable(session, client, &wanted.collection, "--backup-to").await?;
+        let storage = wanted.storage(session).map_err(unsaved)?;
+        let outcome = back_up(driver, server, &wanted, storage, Follow::Always).await;
+        let outcome = outcome.map_err(unsaved)?;
+        let (0, Some(path)) = (outcome.exit_code, &outcome.archive) else {
+            let found = outcome
+                .notes
+                .first()
+                .map_or("it is incomplete", String::as_str);
+            return Err(unsaved(Error::new(Kind::Difference, found)));
+        };
+        let policy = session.context().policy;
+        let (archive, path) = (Archive::open_by(path, &policy)?, path.display().to_string());
+        if archive
+            .assurance()
+            .is_some_and(|it| it != Assurance::Proven)
+        {
+            let message = format!("it is not proven that {path} has the objects of all replicas");
+            return Err(unsaved(Error::new(Kind::Difference, message).with_hint(
+                "stop all writes to the collection, or pass the address of each node with --node-url",
+            )));
+        }
+        Ok(SafetyBackup {
+            last_update: reconcile::last_update(&policy, &archive).await?,
+            unarchived: outcome.unarchived,
+            path,
+            archive,
+        })
+    }
+
+    /// Lowers `last_update` below the first change that the archive lacks.
+    pub async fn exclude_changes(
+        &mut self,
+        session: &Session,
+        live: &CollectionSource,
+    ) -> Result<()> {
+        let policy = session.context().policy;
+        let unarchived = reconcile::unarchived(&policy, live, &self.archive).await?;
+        let first = unarchived.earliest.unwrap_or(i64::MAX);
+        self.last_update = self.last_update.min(first - 1);
+        Ok(())
+    }
+
+    pub fn announce(&self, session: &Session) {
+        let note = format!("backed up and verified: {}", self.path);
+        session.reporter.event(&Event::Note(&note));
+    }
+
+    /// For a dry run: refuses a destination that cannot be written.
+    pub fn check_permitted(
+        session: &Session,
+        destination: Option<&Path>,
+        verb: &str,
+    ) -> Result<()> {
+        let Some(destination) = destination else {
+            return Ok(());
+        };
+        let storage = storage::open(destination, &session.context().policy)?;
+        check_destination(storage.check_permitted(), "--backup-to")
+            .map_err(|error| unsaved(error, verb))
+    }
+}
+
+fn unsaved(error: Error, verb: &str) -> Error {
+    let is_resumable = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
+    let error = error
+        .within(format!("the backup before the {verb} failed"))
+        .with_kept("nothing was deleted");
+    if is_resumable {
+        return error.with_hint(format!(
+            "run the same command with --resume to continue the backup and then {verb}"
+        ));
+    }
+    error
+}

@@ -1,0 +1,57 @@
+//! Records the objects that only the collection has, with their update times.
+
+use crate::commands::listing::versions::{Version, Versions};
+use crate::error::{Error, Result};
+use crate::model::Key;
+
+/// The number of objects that are written together.
+const AT_ONCE: usize = 2_000;
+
+/// Takes the keys of several ranges that are compared at the same time. Each range is written apart from the others,
+/// because a reader of the file holds in memory what overlaps.
+pub(super) struct Surplus<'a> {
+    file: &'a Versions,
+    /// Each is sorted and never empty.
+    ranges: Vec<Vec<(Key, Version)>>,
+    failure: Option<Error>,
+}
+
+impl<'a> Surplus<'a> {
+    pub fn into_file(file: &'a Versions) -> Self {
+        Surplus {
+            file,
+            ranges: Vec::new(),
+            failure: None,
+        }
+    }
+
+    pub fn clear(&mut self) {
+        self.ranges.clear();
+        self.failure = self.file.clear().err();
+    }
+
+    pub fn add(&mut self, key: &Key, updated: i64) {
+        let last = |range: &[(Key, Version)]| range.last().map(|it| it.0.clone());
+        let entry = (key.clone(), Version::Updated(updated));
+        let before = self
+            .ranges
+            .iter_mut()
+            .filter(|it| last(it).as_ref() < Some(key));
+        let Some(range) = before.max_by_key(|it| last(it)) else {
+            return self.ranges.push(vec![entry]);
+        };
+        if range.len() == AT_ONCE
+            && let Err(error) = self.file.add(range.drain(..))
+        {
+            self.failure = Some(error);
+        }
+        range.push(entry);
+    }
+
+    pub fn finish(&mut self) -> Result<()> {
+        self.failure.take().map_or(Ok(()), Err)?;
+        self.ranges
+            .drain(..)
+            .try_for_each(|range| self.file.add(range))
+    }
+}

@@ -1,0 +1,165 @@
+//! Deletes the surplus. The server has no conditional deletion, so each page is listed right before it is deleted.
+
+use std::collections::BTreeMap;
+
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::listing::keys::Keys;
+use crate::commands::listing::pages::Pages;
+use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness};
+use crate::commands::live::obligations::definition::active;
+use crate::commands::receiver::{Target, apply_page};
+use crate::commands::restore::facts::Deleted;
+use crate::commands::restore::replace::surplus_path;
+use crate::error::Result;
+use crate::event::Event;
+use crate::job::{Bounds, Member};
+use crate::model::{Definition, Key, ObjectId, Tenant, Times};
+use crate::pipe::{Budget, Page};
+use crate::weaviate::{CollectionEraser, Effect};
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
+/// The number of keys of the surplus that are in memory.
+const IN_MEMORY: usize = 20_000;
+
+/// Safe to repeat. `made` is the definition of the target.
+pub(in crate::commands::restore) async fn delete_surplus(
+    target: &Target<'_>,
+    made: &Definition,
+    member: Member,
+) -> Result<Deleted> {
+    let surplus = Versions::open(&surplus_path(&target.folder, member))?;
+    let mut deletion = Deletion {
+        target,
+        live: target.handle(made),
+        done: Deleted::default(),
+    };
+    let (mut all, mut some) = (surplus.between(None, None), BTreeMap::new());
+    let mut next = all.next().await?;
+    if next.is_some() {
+        let doing = "delete the objects that the archive lacks";
+        target.session.reporter.event(&Event::Stage { doing });
+        target.guard.check().await?;
+        target.confirm_grpc().await?;
+        deletion.keep_identity(&surplus).await?;
+    }
+    while let Some((key, version)) = next {
+        next = all.next().await?;
+        let is_last = next.as_ref().is_none_or(|it| it.0.tenant != key.tenant);
+        some.insert(key, version);
+        if is_last || some.len() == IN_MEMORY {
+            deletion.delete_unchanged(std::mem::take(&mut some)).await?;
+        }
+    }
+    Ok(deletion.done)
+}
+
+struct Deletion<'a> {
+    target: &'a Target<'a>,
+    live: Handle,
+    done: Deleted,
+}
+
+impl Deletion<'_> {
+    /// Makes sure that the collection can be identified without the surplus.
+    async fn keep_identity(&self, surplus: &Versions) -> Result<()> {
+        let (guard, live) = (&self.target.guard, &self.live);
+        if !guard.marks().need_witnesses() {
+            return Ok(());
+        }
+        let (mut tenants, mut readable) = (Vec::new(), vec![Tenant::NONE]);
+        if live.definition.has_tenants()? {
+            tenants = live.client.tenants(&live.name).await?;
+            readable = active(&tenants);
+        }
+        let source = live.source(Fields::Keys, readable);
+        let (mut keys, mut doomed) = (
+            Keys::of(&live.policy.apart(), &source),
+            surplus.between(None, None),
+        );
+        let mut staying = Vec::new();
+        while staying.len() < MAX_FIRST_WITNESSES
+            && let Some((key, Times { created, .. })) = keys.next().await?
+        {
+            if created != 0 && doomed.of(&key)?.is_none() {
+                staying.push(Witness { key, created });
+            }
+        }
+        guard.change(|marks| {
+            marks.last_deletion = staying.is_empty().then(|| LastDeletion {
+                definition: Definition::clone(&live.definition),
+                tenants: tenants.into_iter().map(|it| it.name).collect(),
+            });
+            marks.add(staying);
+        })
+    }
+
+    /// Deletes those of these objects of one tenant that still have their versions.
+    async fn delete_unchanged(&mut self, mut open: BTreeMap<Key, Version>) -> Result<()> {
+        let Some(first) = open.keys().next().cloned() else {
+            return Ok(());
+        };
+        let before = first.id.to_u128().checked_sub(1).map(ObjectId::from_u128);
+        let range = Bounds::Keys {
+            after: before.map(|id| Key::of(id).in_tenant(&first.tenant)),
+            until: open.keys().next_back().cloned(),
+        };
+        let source = self.live.source(Fields::Keys, [first.tenant]);
+        // A listing is no progress: a stage that fails after it would be repeated for ever.
+        let pages = Pages::of(
+            &self.live.policy.apart(),
+            "list objects",
+            &source,
+            vec![range],
+            PAGE,
+        );
+        let mut pages = pages.without_reading_ahead();
+        while let Some(mut page) = pages.next().await? {
+            self.target.session.stop.check()?;
+            let mut listed = BTreeMap::from_iter(page.times()?);
+            listed.extend(
+                page.unreadable
+                    .drain(..)
+                    .map(|it| (it.key, Times::default())),
+            );
+            let (mut gone, mut last_update) = (Vec::new(), 0);
+            page.keys.clear();
+            while let Some(entry) = open.first_entry()
+                && (page.is_last || Some(entry.key()) <= listed.keys().next_back())
+            {
+                let (key, version) = entry.remove_entry();
+                match listed.get(&key) {
+                    None => gone.push(key),
+                    Some(times) if version == Version::Updated(times.updated) => {
+                        last_update = times.updated.max(last_update);
+                        page.keys.push(key);
+                    }
+                    Some(_) => self.done.changed += 1,
+                }
+            }
+            gone.extend(self.delete(&page, last_update).await?);
+            self.done.gone += gone.len() as u64;
+            self.target.spread(gone, Effect::Deleted).await?;
+            self.live.rate.wait(&page, &self.live.policy).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the deleted keys. A request that is repeated spares what was updated after `last_update`.
+    async fn delete(&mut self, page: &Page, last_update: i64) -> Result<Vec<Key>> {
+        let (target, mut keys) = (self.target, page.keys.clone());
+        if !keys.is_empty() {
+            let eraser = CollectionEraser::new(
+                target.client.clone(),
+                target.name.clone(),
+                target.guard.clone(),
+            );
+            let eraser = eraser.thorough().sparing_updated_since(Some(last_update));
+            let spared = apply_page(&self.live.policy, &eraser, page).await?;
+            self.done.changed += spared.len() as u64;
+            keys.retain(|key| spared.iter().all(|it| it.key != *key));
+        }
+        Ok(keys)
+    }
+}

@@ -1,0 +1,85 @@
+//! What `--replace` and `--switch-alias` refuse. Both put an archive in the place of live data, so applications lose
+//! whatever it lacks.
+
+use crate::archive::{Archive, Contents};
+use crate::catalog::Verification;
+use crate::commands::request::RestoreOptions;
+use crate::error::{Error, Kind, Result};
+use crate::job::ConflictPolicy;
+
+fn flag(request: &RestoreOptions) -> Option<&'static str> {
+    let switch = request.switch_alias.as_ref().map(|_| "--switch-alias");
+    request.replace.then_some("--replace").or(switch)
+}
+
+pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
+    let refuse =
+        |message: String| Err(Error::new(Kind::Usage, message).with_kept("nothing was changed"));
+    if request.backup_to.is_some() && !request.replace {
+        return refuse("--backup-to needs --replace".to_owned());
+    }
+    let mut excluded = vec![(request.skip_data, "--skip-data")];
+    if request.replace {
+        excluded.extend([
+            (request.switch_alias.is_some(), "--switch-alias"),
+            (request.subset.selects_objects(), "--where or --ids"),
+            (!request.subset.properties.is_empty(), "--property"),
+            (request.skip_vectors, "--skip-vectors"),
+            (request.skip_references, "--skip-references"),
+            (
+                request.on_conflict != ConflictPolicy::Overwrite,
+                "--on-conflict",
+            ),
+            (!request.reshape.is_empty(), "changes of the definition"),
+        ]);
+    } else {
+        excluded.extend([
+            (request.merge, "--merge"),
+            (!request.tenants.is_empty(), "--tenant"),
+        ]);
+    }
+    match flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
+        Some((flag, (_, other))) => refuse(format!("{flag} cannot be used with {other}")),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Result<()> {
+    let Some(flag) = flag(request) else {
+        return Ok(());
+    };
+    let (header, (storage, name)) = (archive.header(), archive.place());
+    let options = &header.options;
+    let mut hint = "choose another archive from `elysiactl backups ls`, or restore this one beside the collection with --name alone";
+    let why = if request.replace && !archive.is_ours() {
+        "was written by another program, so nothing shows that it is complete"
+    } else if header.contents != Contents::Full {
+        "has only the definition"
+    } else if !options.vectors && (request.replace || !request.revectorize) {
+        "has no vectors"
+    } else if options.filter.is_some() || !options.ids.is_empty() {
+        "has only selected objects"
+    } else if !options.properties.is_empty() {
+        "has only selected properties"
+    } else if archive.doubt().is_some() || archive.is_ours() && !archive.is_complete() {
+        "is incomplete"
+    } else if !options.tenants.is_empty() && request.tenants.is_empty() {
+        hint = "to replace only these tenants, pass --replace with --tenant '*'";
+        "has only selected tenants"
+    } else if !request.replace && !archive.skipped_tenants().is_empty() {
+        "lacks inactive tenants"
+    } else if Verification::of(&**storage, name, archive.hash())?
+        .is_some_and(|it| it.differs_from_source)
+    {
+        "differed from its collection when it was made"
+    } else {
+        return Ok(());
+    };
+    let message = format!(
+        "{flag} needs a whole archive, and `{}` {why}",
+        request.archive.display()
+    );
+    Err(Error::new(Kind::Incompatible, message)
+        .with_kept("nothing was changed")
+        .with_hint(hint))
+}

@@ -1,0 +1,61 @@
+//! Going back to an archive: `col restore --replace`, `--switch-alias`, and the nights that follow an alias.
+
+mod references;
+mod replace;
+mod switch;
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Settings, Store, sample_definition, sample_id};
+use serde_json::{Value, json};
+use support::program::{Ended, World};
+
+const WRITE: (&str, &str) = ("POST", "/v1/batch/objects");
+
+/// `Article` with ten objects in each of the tenants `a`, `b` and `c`. Object 0 is in `a`.
+fn with_tenants() -> World {
+    let (world, mut definition) = (
+        World::new(Settings::default()),
+        sample_definition("Article"),
+    );
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    for tenant in ["a", "b", "c"] {
+        world.store().add_tenant("Article", tenant, Activity::Hot);
+    }
+    world.store().fill("Article", 30, 4, 1);
+    world
+}
+
+/// Makes an archive, and returns the start of the command that restores it.
+fn back_up(world: &World, flags: &str) -> String {
+    let archive = world
+        .run(&format!("col backup Article -o out {flags}"))
+        .path();
+    format!("col restore {}", archive.display())
+}
+
+/// Writes the objects with these numbers, as an application does.
+fn import(world: &World, tenant: &str, numbers: &[usize], properties: &Value) {
+    world.store().advance_clock(Duration::from_secs(2));
+    let object = |at: &usize| json!({"class": "Article", "tenant": tenant, "id": sample_id("Article", 1, *at), "properties": properties});
+    let body = json!({"objects": Vec::from_iter(numbers.iter().map(object))}).to_string();
+    let reply = support::post(world.sandbox.addr(), WRITE.1, &body);
+    assert_eq!(reply.matches("SUCCESS").count(), numbers.len(), "{reply}");
+}
+
+fn has_title(store: &Store, at: usize, title: &str) -> bool {
+    let found = store.object("Article", "", sample_id("Article", 1, at));
+    found.is_some_and(|it| it.properties.contains(title))
+}
+
+/// Any run of spaces in the output counts as one.
+#[track_caller]
+fn assert_says(ended: &Ended, words: &str) {
+    let all =
+        [&ended.stdout, &ended.stderr].map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
+    assert!(
+        all.concat().contains(words),
+        "never said `{words}`: {ended:#?}"
+    );
+}

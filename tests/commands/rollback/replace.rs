@@ -1,0 +1,246 @@
+//! `--replace` leaves what the archive has, and deletes nothing that the user was not asked about.
+
+use elysiactl::error::Kind;
+use elysiactl::sandbox::{Activity, Dumped, sample_id};
+use serde_json::json;
+use support::program::schema::{check_line, schema};
+use support::program::{Moment, World, start};
+
+use super::{WRITE, assert_says, back_up, has_title, import, with_tenants};
+
+const DELETE: (&str, &str) = ("DELETE", "/v1/batch/objects");
+const INCOMPATIBLE: Kind = Kind::Incompatible;
+
+/// Changes two objects, deletes one and adds four.
+fn spoil(world: &World, tenant: &str) {
+    import(
+        world,
+        tenant,
+        &[0, 3, 100, 101, 102, 103],
+        &json!({"title": "spoilt"}),
+    );
+    world
+        .store()
+        .put("Article", tenant, sample_id("Article", 1, 6), None);
+}
+
+fn dump(world: &World) -> Vec<Dumped> {
+    world.store().dump("Article")
+}
+
+#[test]
+fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
+    let world = with_tenants();
+    let restore = back_up(&world, "") + " --replace --tenant a --verify";
+    spoil(&world, "b");
+    let expected = dump(&world);
+    spoil(&world, "a");
+    import(&world, "a", &[0], &json!({"invented": "by the import"}));
+    let updated = |it: &Dumped| {
+        world
+            .store()
+            .object("Article", &it.tenant, it.id)
+            .map(|it| it.updated)
+    };
+    let (spoilt, times) = (dump(&world), Vec::from_iter(expected.iter().map(updated)));
+
+    let question = world.run(&restore).with(15);
+    assert_says(
+        &question,
+        "objects to write 3 (2 changed, 1 missing) objects to delete 4",
+    );
+    let lines = world
+        .run(&format!("{restore} --dry-run --json"))
+        .with(0)
+        .json();
+    lines.iter().for_each(|line| check_line(&schema(), line));
+    assert!(
+        lines
+            .iter()
+            .any(|it| it["objects_to_write"] == 3 && it["objects_to_delete"] == 4)
+    );
+    assert!(dump(&world) == spoilt);
+
+    assert_says(
+        &world.run(&format!("{restore} --force")).with(0),
+        "deleted: 4 objects",
+    );
+    assert!(dump(&world) == expected);
+    let written = expected
+        .iter()
+        .zip(times)
+        .filter(|(it, time)| updated(it) != *time);
+    assert_eq!(written.count(), 3);
+    support::assert_findable(world.store(), "Article", "the replacement");
+}
+
+#[test]
+fn what_is_written_after_the_question_is_not_deleted() {
+    for place in ["", "--checkpoint shared"] {
+        let world = World::with(10);
+        let (expected, restore) = (dump(&world), back_up(&world, ""));
+        let restore = format!("{restore} --replace --force --resume {place}");
+        spoil(&world, "");
+        world.run_killed(&restore, 1, DELETE, Moment::Before);
+        import(&world, "", &[100, 200], &json!({"title": "later"}));
+        assert_says(&world.run(&restore).with(3), "not deleted: 2 objects");
+        assert!(has_title(world.store(), 100, "later") && has_title(world.store(), 200, "later"));
+        assert_eq!(world.store().count("Article"), 12);
+        world.run(&restore).with(0);
+        assert!(dump(&world) == expected);
+    }
+}
+
+#[test]
+fn tenants_that_the_backup_did_not_read_are_not_touched() {
+    let world = with_tenants();
+    world.store().set_activity("Article", "b", Activity::Cold);
+    let restore = back_up(&world, "--skip-inactive") + " --replace --force";
+    world.store().set_activity("Article", "b", Activity::Hot);
+    world.store().add_tenant("Article", "new", Activity::Hot);
+    spoil(&world, "new");
+    let expected = dump(&world);
+    for (flags, code) in [("", 3), ("--tenant a", 0)] {
+        spoil(&world, "a");
+        world.run(&format!("{restore} {flags}")).with(code);
+        assert!(dump(&world) == expected);
+    }
+    world
+        .run(&format!("{restore} --tenant b"))
+        .with(INCOMPATIBLE.exit_code().into());
+}
+
+#[test]
+fn a_tenant_that_was_empty_is_emptied() {
+    let world = with_tenants();
+    for it in dump(&world) {
+        world.store().put("Article", &it.tenant, it.id, None);
+    }
+    let restore = back_up(&world, "") + " --replace --force --resume";
+    spoil(&world, "a");
+    world.run_killed(&restore, 1, DELETE, Moment::After);
+    world.run(&restore).with(0);
+    assert_eq!(world.store().count("Article"), 0);
+}
+
+#[test]
+fn the_backup_before_it_undoes_it() {
+    let world = with_tenants();
+    let restore = back_up(&world, "");
+    spoil(&world, "a");
+    let (spoilt, flags) = (dump(&world), "--replace --force --tenant a");
+    world
+        .run(&format!(
+            "col restore --from out --latest {flags} --backup-to ./out"
+        ))
+        .with(2);
+    world
+        .run(&format!("{restore} {flags} --backup-to before"))
+        .with(0);
+    assert_eq!(world.store().count("Article"), 30);
+    world
+        .run(&format!(
+            "col restore before/{} {flags}",
+            world.archives("before")[0]
+        ))
+        .with(0);
+    assert!(dump(&world) == spoilt);
+}
+
+#[test]
+fn what_the_backup_before_it_lacks_is_not_overwritten() {
+    let world = World::with(10);
+    let restore = back_up(&world, "") + " --replace --force --resume --backup-to before";
+    spoil(&world, "");
+    world.run_killed(&restore, 1, WRITE, Moment::Before);
+    import(&world, "", &[0], &json!({"title": "later"}));
+    assert_says(&world.run(&restore).with(3), "not overwritten: 1 object");
+    assert!(has_title(world.store(), 0, "later") && !has_title(world.store(), 3, "spoilt"));
+    assert_eq!(world.archives("before").len(), 1);
+}
+
+#[test]
+fn a_partial_or_damaged_archive_changes_nothing() {
+    let world = with_tenants();
+    let partial = [
+        "--schema-only",
+        "--skip-vectors",
+        "--where views>5",
+        "--property title",
+        "--tenant a",
+    ];
+    let mut refused = Vec::from(partial.map(|flags| back_up(&world, flags)));
+    let whole = back_up(&world, "--batch-size 5 --workers 1");
+    world
+        .sandbox
+        .faults()
+        .make_unreadable(sample_id("Article", 1, 9));
+    refused.push(back_up(&world, ""));
+    world.sandbox.faults().clear();
+    let foreign = json!({"schema": world.store().definition("Article"), "objects": []});
+    std::fs::write(world.at("foreign.json"), foreign.to_string()).unwrap();
+    refused.push("col restore ./foreign.json".to_owned());
+    spoil(&world, "a");
+    let spoilt = dump(&world);
+    for restore in refused {
+        let ended = world.run(&format!("{restore} --replace --force"));
+        assert_says(
+            &ended.with(INCOMPATIBLE.exit_code().into()),
+            "needs a whole archive",
+        );
+    }
+    for flags in [
+        "--skip-data",
+        "--skip-vectors",
+        "--where views>5",
+        "--name A_SYSTEM",
+    ] {
+        world
+            .run(&format!("{whole} --replace --force {flags}"))
+            .with(2);
+    }
+    let mut command = world.command(&format!("{whole} --merge --force"));
+    command.env("ELYSIACTL_REPLACE", "1");
+    start(command).wait().with(2);
+
+    // The last object is in another tenant.
+    let path = world.path().join(whole.rsplit(' ').next().unwrap());
+    let mut text = std::fs::read_to_string(&path).unwrap();
+    let at = text.rfind("\"views\"").unwrap();
+    text.replace_range(at + 1..at + 2, "w");
+    std::fs::write(path, text).unwrap();
+    world
+        .run(&format!("{whole} --replace --force --tenant a"))
+        .with(13);
+    assert!(dump(&world) == spoilt);
+}
+
+#[test]
+fn requests_grow_with_pages() {
+    let world = World::with(1_000);
+    let (expected, restore) = (dump(&world), back_up(&world, "--batch-size 250"));
+    world.store().fill("Article", 2_500, 4, 2);
+    let before = world.sandbox.requests().len();
+    world
+        .run(&format!("{restore} --replace --force --transport grpc"))
+        .with(0);
+    let requests = world.sandbox.requests().len() - before;
+    assert!(dump(&world) == expected && requests < 200, "{requests}");
+}
+
+#[test]
+fn a_merge_says_how_many_other_objects_stay() {
+    let world = with_tenants();
+    let restore = back_up(&world, "");
+    ["a", "b"].iter().for_each(|tenant| spoil(&world, tenant));
+    let mut command = world.command(&format!("{restore} --merge --force --tenant a"));
+    // They are set for clears and moves.
+    command.envs([
+        ("ELYSIACTL_BACKUP_TO", "before"),
+        ("ELYSIACTL_SWITCH_ALIAS", "Live"),
+    ]);
+    assert_says(
+        &start(command).wait().with(0),
+        "other objects that stay in the collection: 4",
+    );
+}

@@ -1,0 +1,115 @@
+//! `--switch-alias` shows applications the old collection or the whole new one.
+
+use elysiactl::sandbox::{Activity, ObjectFault, sample_id};
+use support::program::{Moment, World};
+
+use super::{WRITE, assert_says, back_up, with_tenants};
+
+fn switch(world: &World) -> String {
+    world.store().add_alias("Live", "Article");
+    back_up(world, "--activate-tenants") + " --name Back --switch-alias Live"
+}
+
+fn aliased(world: &World) -> String {
+    world.store().aliases()["Live"].clone()
+}
+
+#[test]
+fn the_alias_moves_after_a_question_and_the_printed_request_returns() {
+    let world = with_tenants();
+    world.store().set_activity("Article", "b", Activity::Cold);
+    let (expected, restore) = (world.store().dump("Article"), switch(&world));
+    world.store().set_activity("Article", "b", Activity::Hot);
+    world.store().fill("Article", 5, 4, 2);
+    assert_says(
+        &world.run(&restore).with(15),
+        "later writes, and references from other collections, stay with it",
+    );
+    world.run(&format!("{restore} --dry-run")).with(0);
+    assert_eq!(world.store().collections(), ["Article"]);
+
+    let restore = restore + " --force --resume";
+    let ended = world.run(&restore).with(0);
+    assert!(aliased(&world) == "Back" && world.store().dump("Back") == expected);
+    assert_eq!(world.store().tenants("Back")["b"], Activity::Hot);
+    assert_eq!(world.store().count("Article"), 35);
+    world.run(&restore).with(0);
+    assert_says(
+        &world
+            .run("col restore --from out --latest --replace --force")
+            .with(2),
+        "now leads to `Back`",
+    );
+
+    let printed = ended
+        .stderr
+        .split('`')
+        .find(|it| it.starts_with("curl"))
+        .unwrap();
+    let words = shlex::split(printed).unwrap();
+    let path = words[3].strip_prefix(&world.sandbox.url()).unwrap();
+    support::send(world.sandbox.addr(), &words[2], path, words.last().unwrap());
+    assert_eq!(aliased(&world), "Article");
+    world.run(&restore).with(8);
+}
+
+#[test]
+fn no_alias_moves_if_one_collection_is_incomplete() {
+    let world = World::with(10);
+    world.store().fill("Author", 5, 4, 1);
+    world.store().add_alias("Live", "Article");
+    world.store().add_alias("Writer", "Author");
+    world.run("col backup --all -o out").with(0);
+    let restore = "col restore --from out --latest --force --switch-alias Live=Article,Writer=Author --name-suffix";
+    world.sandbox.faults().fail_object(
+        sample_id("Author", 1, 2),
+        ObjectFault::Says("invalid object"),
+    );
+    assert_says(
+        &world.run(&format!("{restore} 1")).with(3),
+        "alias `Live` was not changed",
+    );
+    assert!(world.store().aliases().values().eq(["Article", "Author"]));
+    world.sandbox.faults().clear();
+    world.run(&format!("{restore} 2")).with(0);
+    assert!(world.store().aliases().values().eq(["Article2", "Author2"]));
+}
+
+#[test]
+fn an_alias_that_somebody_has_moved_is_left_alone() {
+    let world = World::with(10);
+    let (restore, store) = (switch(&world), world.store().clone());
+    store.fill("Third", 1, 4, 1);
+    world.at_request(1, WRITE, move || store.add_alias("Live", "Third"));
+    world.run(&format!("{restore} --force")).with(8);
+    assert_eq!(aliased(&world), "Third");
+}
+
+#[test]
+fn a_restart_does_not_delete_what_applications_use() {
+    let world = World::with(10);
+    let restore = switch(&world) + " --force";
+    world.run_killed(&restore, 1, ("PUT", "/v1/aliases"), Moment::After);
+    world.store().fill("Back", 5, 4, 2);
+    world.run(&format!("{restore} --restart")).with(7);
+    world.run(&format!("{restore} --resume")).with(0);
+    assert_eq!(world.store().count("Live"), 15);
+}
+
+#[test]
+fn what_would_show_a_partial_result_is_refused() {
+    let world = with_tenants();
+    let restore = switch(&world) + " --force";
+    for flags in [
+        "--skip-data",
+        "--tenant a",
+        "--no-wait-for-index",
+        "--merge",
+        "--replace",
+    ] {
+        world.run(&format!("{restore} {flags}")).with(2);
+    }
+    world.store().add_alias("Live", "Back");
+    world.run(&restore).with(2);
+    assert_eq!(world.store().collections(), ["Article"]);
+}
