@@ -14,7 +14,7 @@ use crate::commands::receiver::bad_reference;
 use crate::commands::restore::drill::is_scratch;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::{Event, Plan};
-use crate::model::{CollectionName, Definition, PropertyType, Tenant};
+use crate::model::{CollectionName, Definition, PropertyType, Tenant, is_meant};
 use crate::weaviate::{
     Client, Collection, Connection, Role, TenantStatus, creatable, definition_holds, with_name,
 };
@@ -48,27 +48,32 @@ pub async fn list_collections(
     session: &Session,
     connection: &Connection,
 ) -> Result<Vec<CollectionRow>> {
-    let all = list_details(session, connection).await?;
+    let (all, _) = list_details(session, connection, &[]).await?;
     Ok(all.into_iter().map(|details| details.row).collect())
 }
 
-/// Like [`list_collections`], with more figures.
+/// Like [`list_collections`], with more figures, for the collections that `patterns` select. Also returns all names.
 pub(crate) async fn list_details(
     session: &Session,
     connection: &Connection,
-) -> Result<Vec<CollectionDetails>> {
+    patterns: &[String],
+) -> Result<(Vec<CollectionDetails>, Vec<CollectionName>)> {
     let client = Client::new(connection, Role::Source)?;
     lookup::version(session, &client).await?;
     let policy = session.context().policy;
-    let mut rows = Vec::new();
+    let (mut rows, mut names) = (Vec::new(), Vec::new());
     for definition in policy
         .run("list collections", || client.collections())
         .await?
     {
-        rows.push(details(session, &client, &definition).await?);
-        lookup::warn_of_slow_counts(session, &client);
+        let name = definition.name()?;
+        if patterns.is_empty() || patterns.iter().any(|it| is_meant(it, name.as_str())) {
+            rows.push(details(session, &client, &definition).await?);
+            lookup::warn_of_slow_counts(session, &client);
+        }
+        names.push(name);
     }
-    Ok(rows)
+    Ok((rows, names))
 }
 
 /// The definitions of all collections of a server, by name, without the scratch collections of drills. Nothing is counted.

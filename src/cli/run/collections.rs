@@ -80,11 +80,7 @@ fn cells(details: &commands::CollectionDetails, is_json: bool) -> [Value; 7] {
 async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
     let connection = run.connect(Purpose::Read)?.connection;
     let session = run.looking_session()?;
-    let rows = commands::list_details(&session, &connection).await?;
-    let names: Vec<CollectionName> = rows.iter().map(|it| it.row.name.clone()).collect();
-    let is_wanted = |name: &str| {
-        args.names.is_empty() || args.names.iter().any(|pattern| is_meant(pattern, name))
-    };
+    let (rows, names) = commands::list_details(&session, &connection, &args.names).await?;
     let missing = args.names.iter().find(|pattern| {
         let is_there = |name: &CollectionName| is_meant(pattern, name.as_str());
         !names.iter().any(is_there)
@@ -97,7 +93,6 @@ async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
     };
     let rows: Vec<Vec<Value>> = rows
         .iter()
-        .filter(|it| is_wanted(it.row.name.as_str()))
         .map(|it| cells(it, output.json)[..columns.len()].to_vec())
         .collect();
     // A table with only a heading would look like a result.
