@@ -4,6 +4,8 @@
 //! Everything that writes to a local path uses these functions. New files have mode 0600, new folders 0700. Some file
 //! systems cannot sync a folder (`fsync` returns EINVAL or ENOSYS). This is reported, but it is not an error.
 
+mod watch;
+
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
@@ -13,6 +15,7 @@ use rustix::fs::OFlags;
 use rustix::io::Errno;
 
 use crate::error::{IoContext, Result};
+pub(crate) use watch::Watch;
 
 /// The number of attempts to open a file that other processes create and remove at the same time.
 const OPEN_TRIES: u32 = 100;
@@ -168,6 +171,14 @@ pub fn share_with_group(file: &File) -> io::Result<()> {
 /// Creates a folder and its missing parents. Their names are durable on return. An existing folder is not changed.
 pub fn make_folders(path: &Path) -> io::Result<()> {
     make_folders_with(path, PRIVATE, |parent| sync_folder(parent).map(drop))
+}
+
+/// As [`make_folders`], for a caller that syncs the parent itself.
+pub(crate) fn make_unsynced_folder(path: &Path) -> io::Result<()> {
+    DirBuilder::new()
+        .mode(PRIVATE)
+        .create(path)
+        .or_else(|_| make_folders(path))
 }
 
 /// As [`make_folders`]; the group of a new folder may read it, whatever the umask says.

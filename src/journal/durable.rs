@@ -49,7 +49,7 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     write_on(&mut RealDisk::default(), path, bytes)
 }
 
-/// Like [`write`], but a crash may bring back the old content. For files that only summarise the journal.
+/// Like [`write`], but a crash may bring back the old content. That ends when its folder is synced.
 pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
     disk.fill(&temporary, bytes)?;
@@ -112,13 +112,23 @@ pub(super) fn create_folder(path: &Path) -> Result<()> {
     disk::make_folders(path).doing(|| format!("cannot create `{}`", path.display()))
 }
 
+/// Like [`create_folder`], for a caller that syncs the parent later.
+pub(super) fn create_unsynced_folder(path: &Path) -> Result<()> {
+    disk::make_unsynced_folder(path).doing(|| format!("cannot create `{}`", path.display()))
+}
+
 /// Deletes a folder with its content. A missing folder is not an error.
 pub(super) fn delete_folder(path: &Path) -> Result<()> {
+    delete_unsynced_folder(path).and_then(|()| sync_parent(path))
+}
+
+/// Like [`delete_folder`], for a caller that syncs the parent later.
+pub(super) fn delete_unsynced_folder(path: &Path) -> Result<()> {
     match fs::remove_dir_all(path) {
         Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
             Err(cause).doing(|| format!("cannot delete `{}`", path.display()))
         }
-        _ => sync_parent(path),
+        _ => Ok(()),
     }
 }
 

@@ -29,6 +29,8 @@ pub struct JobFolder {
     /// Files are replaced through a temporary name, so only one thread may write at a time.
     writing: Mutex<()>,
     hooks: Hooks,
+    /// True while the job is created. The names of all its files are then synced at once.
+    is_hidden: bool,
     _lock: Lock,
 }
 
@@ -39,12 +41,24 @@ impl JobFolder {
             path,
             writing: Mutex::default(),
             hooks,
+            is_hidden: false,
             _lock: lock,
         }
     }
 
+    pub(super) fn hidden(self) -> Self {
+        JobFolder {
+            is_hidden: true,
+            ..self
+        }
+    }
+
     pub(super) fn moved_to(self, path: PathBuf) -> Self {
-        JobFolder { path, ..self }
+        JobFolder {
+            path,
+            is_hidden: false,
+            ..self
+        }
     }
 
     /// The id of the job.
@@ -97,6 +111,10 @@ impl JobFolder {
             ));
         }
         check_is_there(dir.exists(), state)?;
+        if !dir.exists() {
+            // The process that has created the job may have been killed before it synced its name.
+            durable::sync_parent(&self.path)?;
+        }
         let (mut store, job, ids) = open_journal(&self.path, state.store, &self.id)?;
         // Makes the names of the journal's files durable, and the name of its folder.
         durable::sync_folder(&dir)?;
@@ -206,6 +224,9 @@ impl JobFolder {
     }
 
     fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
+        if self.is_hidden {
+            return durable::write_relaxed(path, bytes);
+        }
         durable::write(path, bytes)?;
         self.hooks.tell(|it| it.changed(&self.path))
     }
@@ -305,10 +326,15 @@ impl JobFolder {
     /// Deletes the journal of a finished job. Write the final state first. Summary, report and rejects remain.
     pub fn delete_journal(&self) -> Result<()> {
         self.hooks.tell(|it| it.remove_history(&self.path))?;
-        durable::delete_folder(&self.file("journal"))?;
-        durable::delete_folder(&self.file("versions"))?;
-        durable::delete_folder(&self.workspace_path())?;
-        durable::delete_folder(&self.file("facts"))
+        for folder in [
+            self.file("journal"),
+            self.file("versions"),
+            self.workspace_path(),
+            self.file("facts"),
+        ] {
+            durable::delete_unsynced_folder(&folder)?;
+        }
+        durable::sync_folder(&self.path)
     }
 
     /// The folder for the local files of a backup into an archive of version 2.0. It is deleted with the journal.
@@ -370,7 +396,7 @@ pub(super) fn open_journal(
     id: &JobId,
 ) -> Result<(Box<dyn Store>, Job, KeptIds)> {
     let dir = folder.join("journal");
-    durable::create_folder(&dir)?;
+    durable::create_unsynced_folder(&dir)?;
     match kind {
         StoreKind::Sled => sled_store::open(&dir, id),
         StoreKind::File => file_store::open(&dir, id),

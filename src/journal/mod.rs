@@ -23,6 +23,7 @@ pub(crate) mod checkpoint;
 mod durable;
 mod facts;
 mod folder;
+mod index;
 mod lock;
 mod merges;
 mod note;
@@ -43,8 +44,10 @@ mod tests;
 
 pub(crate) use checkpoint::Checkpoint;
 pub use folder::JobFolder;
+pub(crate) use index::Settled;
 pub use lock::{Claim, Holder};
 pub(crate) use merges::MergeFolder;
+pub(crate) use note::RUN;
 pub use note::{Flag, Note};
 pub use obligation::Obligation;
 pub(crate) use process::Process;

@@ -8,6 +8,9 @@ use super::State;
 use crate::error::{Error, Kind, Result};
 use crate::job::Member;
 
+/// The id of the run that the job belongs to.
+pub(crate) const RUN: Note<String> = Note::named("run");
+
 /// A named value of type `T`.
 #[derive(Debug)]
 pub struct Note<T> {

@@ -11,19 +11,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::folder::{JobFolder, identity_file, read_obligations, read_state};
+use super::index::{Index, Settled};
 use super::lock::{self, Claim, Holder, Lock, is_held, is_older};
+use super::note::RUN;
 use super::{Checkpoint, Hooks, Obligation, State, Store, StoreKind, durable, space};
 use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::job::{JobId, Spec};
+use crate::job::{Identity, JobId, Spec};
 
 /// A hidden folder of this age was left by a crash.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
+
+/// More jobs about one thing than start within a second, which is as exact as their order is known.
+const NEWEST: usize = 32;
 
 /// The directory with all jobs of a user.
 #[derive(Clone, Debug)]
 pub struct StateDir {
     jobs: PathBuf,
+    job_index: Arc<Index>,
+    pub(crate) run_index: Arc<Index>,
     pub(super) hooks: Hooks,
     warning: Option<String>,
 }
@@ -65,6 +72,8 @@ impl StateDir {
         check_space(&jobs)?;
         let warning = (!can_sync().map_err(refused)?).then(|| disk::unsynced_folder(path));
         let state_dir = StateDir {
+            job_index: Arc::new(Index::of(jobs.clone(), true)),
+            run_index: Arc::new(Index::of(path.join("runs"), true)),
             jobs,
             hooks: Hooks::default(),
             warning,
@@ -77,6 +86,8 @@ impl StateDir {
     pub fn look(path: &Path) -> Self {
         StateDir {
             jobs: path.join("jobs"),
+            job_index: Arc::new(Index::of(path.join("jobs"), false)),
+            run_index: Arc::new(Index::of(path.join("runs"), false)),
             hooks: Hooks::default(),
             warning: None,
         }
@@ -205,23 +216,80 @@ impl StateDir {
     pub fn jobs(&self) -> Result<Vec<Listed>> {
         // A job may be deleted during the listing.
         let ids = self.ids()?;
-        let mut jobs: Vec<Listed> = ids.iter().filter_map(|id| self.job(id)).collect();
-        jobs.sort_by_cached_key(|job| match &job.state {
-            Ok(state) => (false, state.started.clone(), job.id.clone()),
-            Err(_) => (true, String::new(), job.id.clone()),
-        });
-        Ok(jobs)
+        Ok(oldest_first(
+            ids.iter().filter_map(|id| self.job(id)).collect(),
+        ))
+    }
+
+    /// Like [`StateDir::jobs`], without those that are finished and have nothing to undo. Their number costs nothing.
+    pub(crate) fn unsettled_jobs(&self) -> Result<Vec<Listed>> {
+        let mut jobs = Vec::new();
+        self.job_index.visit(|id| {
+            let job = self.job(id)?;
+            let settled = self.settled(&job);
+            jobs.extend(settled.is_none().then_some(job));
+            settled
+        })?;
+        Ok(oldest_first(jobs))
+    }
+
+    fn settled(&self, job: &Listed) -> Option<Settled> {
+        let state = job.state.as_ref().ok()?;
+        // A checkpoint replaces its folders. Until the journal is gone, a power cut may bring back an earlier state.
+        let is_final = state.is_done
+            && !job.is_running
+            && self.checkpoint().is_none()
+            && !self.folder(&job.id).join("journal").try_exists().ok()?
+            && self.obligations_of(&job.id).ok()?.is_empty();
+        let (run, started) = (
+            RUN.of(state).ok()?.unwrap_or_default(),
+            state.started_at().ok()?,
+        );
+        is_final.then(|| Settled::new(started, [&run, &state.spec.identity.key()]))
+    }
+
+    /// All jobs of a run and some others, oldest first.
+    pub(crate) fn jobs_for_run(&self, run: &JobId) -> Result<Vec<Listed>> {
+        let mut jobs = self.unsettled_jobs()?;
+        let mut ids = self.job_index.settled_with(run.as_str())?;
+        // Another thread may have seen one settle just now.
+        ids.retain(|id| jobs.iter().all(|job| job.id != *id));
+        jobs.extend(ids.iter().filter_map(|id| self.job(id)));
+        Ok(oldest_first(jobs))
+    }
+
+    /// The last finished job with exactly this identity.
+    pub(crate) fn last_finished(&self, identity: &Identity) -> Result<Option<State>> {
+        let wanted = |job: Listed| {
+            job.state
+                .ok()
+                .filter(|it| it.is_done && it.spec.identity == *identity)
+        };
+        let unsettled = self.unsettled_jobs()?.into_iter().filter_map(wanted);
+        let ids = self.job_index.settled_with(&identity.key())?;
+        let settled = ids.iter().find_map(|id| wanted(self.job(id)?));
+        Ok(unsettled
+            .chain(settled)
+            .max_by_key(|it| (it.started.clone(), it.job.clone())))
+    }
+
+    /// The newest finished jobs with this source and target, and some others.
+    pub(crate) fn last_jobs_about(&self, identity: &Identity) -> Result<Vec<Listed>> {
+        let mut jobs = self.unsettled_jobs()?;
+        let ids = self.job_index.settled_with(&identity.key())?;
+        jobs.extend(ids.iter().take(NEWEST).filter_map(|id| self.job(id)));
+        Ok(oldest_first(jobs))
     }
 
     fn ids(&self) -> Result<Vec<JobId>> {
-        let names = self.names()?;
+        let names = self.names("")?;
         Ok(names
             .iter()
             .filter_map(|name| JobId::parse(name).ok())
             .collect())
     }
 
-    fn names(&self) -> Result<Vec<String>> {
+    fn names(&self, start: &str) -> Result<Vec<String>> {
         let listing = || format!("cannot list `{}`", self.jobs.display());
         let mut names = Vec::new();
         let entries = match fs::read_dir(&self.jobs) {
@@ -229,7 +297,8 @@ impl StateDir {
             entries => entries.doing(listing)?,
         };
         for entry in entries {
-            names.extend(entry.doing(listing)?.file_name().into_string());
+            let name = entry.doing(listing)?.file_name().into_string().ok();
+            names.extend(name.filter(|it| it.starts_with(start)));
         }
         Ok(names)
     }
@@ -246,14 +315,28 @@ impl StateDir {
         store: StoreKind,
         fill: impl FnOnce(&JobFolder) -> Result<()>,
     ) -> Result<JobFolder> {
+        self.create_noting(spec, store, |_| (), fill)
+    }
+
+    /// Like [`StateDir::create_with`], with the state as `note` changes it.
+    pub(crate) fn create_noting(
+        &self,
+        spec: &Spec,
+        store: StoreKind,
+        note: impl FnOnce(&mut State),
+        fill: impl FnOnce(&JobFolder) -> Result<()>,
+    ) -> Result<JobFolder> {
         let id = self.free_id();
         let hidden = self.jobs.join(format!(".new-{id}"));
-        durable::create_folder(&hidden)?;
+        durable::create_unsynced_folder(&hidden)?;
         let lock = Lock::take(&hidden.join("lock"), &format!("job {id}"))?;
-        let state = State::new(id.clone(), spec.clone(), store);
-        durable::write(&hidden.join("state.json"), &state.to_json()?)?;
-        let folder = JobFolder::locked(id.clone(), hidden.clone(), lock, self.hooks.clone());
+        let mut state = State::new(id.clone(), spec.clone(), store);
+        note(&mut state);
+        durable::write_relaxed(&hidden.join("state.json"), &state.to_json()?)?;
+        let folder =
+            JobFolder::locked(id.clone(), hidden.clone(), lock, self.hooks.clone()).hidden();
         fill(&folder)?;
+        durable::sync_folder(&hidden)?;
         let path = self.folder(&id);
         durable::rename(&hidden, &path)?;
         self.hooks
@@ -340,7 +423,7 @@ impl StateDir {
 
     /// Deletes hidden folders that crashes left behind. Errors are ignored, because such folders do no harm.
     fn sweep(&self) {
-        for name in self.names().unwrap_or_default() {
+        for name in self.names(".").unwrap_or_default() {
             let path = self.jobs.join(&name);
             let is_left = name.starts_with(".removed-") && !is_held(&path)
                 || name.starts_with(".new-") && !is_held(&path) && is_older(&path, ABANDONED_AFTER);
@@ -349,6 +432,14 @@ impl StateDir {
             }
         }
     }
+}
+
+fn oldest_first(mut jobs: Vec<Listed>) -> Vec<Listed> {
+    jobs.sort_by_cached_key(|job| match &job.state {
+        Ok(state) => (false, state.started.clone(), job.id.clone()),
+        Err(_) => (true, String::new(), job.id.clone()),
+    });
+    jobs
 }
 
 fn check_writable(dir: &Path) -> Result<()> {

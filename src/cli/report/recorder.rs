@@ -162,12 +162,11 @@ impl Recorder {
             self.save(recording, now);
             all.extend(recording.all.iter().cloned());
         }
-        let listed = match self.jobs.jobs() {
-            Ok(listed) => listed,
-            Err(error) => return vec![Err(error)],
-        };
-        let is_ours = |id: &JobId| all.contains(id);
-        let states = listed.into_iter().filter(|job| is_ours(&job.id));
+        let mut seen = std::collections::BTreeSet::new();
+        let states = all
+            .iter()
+            .filter(|id| seen.insert(*id))
+            .filter_map(|id| self.jobs.job(id));
         // Of parallel jobs, any may have caused the error. Each has recorded its own.
         let last = all.last().filter(|_| slots.all().len() == 1);
         let written = states.map(|job| {

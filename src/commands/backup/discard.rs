@@ -112,7 +112,7 @@ pub(super) async fn cancel_killed_pipes(
     let client = server.client(Role::Source)?;
     let stopped = session
         .state
-        .jobs()?
+        .unsettled_jobs()?
         .into_iter()
         .filter(|job| !job.is_running);
     for state in stopped.filter_map(|job| job.state.ok()) {

@@ -36,7 +36,7 @@ fn replaces_only_damaged(job: &State, wanted: &Identity) -> bool {
 
 /// The unfinished restores that wait for another archive.
 fn waiting_jobs(state: &StateDir) -> Vec<State> {
-    let jobs = state.jobs().into_iter().flatten();
+    let jobs = state.unsettled_jobs().into_iter().flatten();
     let waits = |job: &State| {
         let mut members = (0..).zip(&job.spec.identity.collections);
         !job.is_done && members.any(|(member, _)| is_damaged(job, member))
@@ -136,7 +136,7 @@ impl RestoreOperation<'_> {
     /// restore from older ones.
     pub(super) fn explain_damage(&self, driver: &Driver<'_>, error: Error) -> Error {
         let (session, identity) = (self.session, &self.group.identity);
-        let jobs = session.state.jobs().into_iter().flatten();
+        let jobs = session.state.unsettled_jobs().into_iter().flatten();
         let mut jobs = jobs.filter_map(|job| job.state.ok());
         let job = jobs.find(|job| !job.is_done && job.spec.identity.is_about_the_same(identity));
         let failed = error.member().or((!identity.is_group()).then_some(0));

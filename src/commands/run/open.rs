@@ -26,9 +26,9 @@ use crate::commands::session::server::Server;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::JobKind;
+use crate::job::{JobId, JobKind};
 use crate::journal::checkpoint::Hold;
-use crate::journal::{Listed, RunFolder, State};
+use crate::journal::{Listed, RunFolder, Settled, State};
 use crate::model::CollectionName;
 use crate::weaviate::{Client, Role};
 
@@ -113,7 +113,10 @@ impl<'a> Run<'a> {
             Some(confirmed)
                 if self
                     .state
-                    .job_for(&self.session.state.jobs()?, name.as_str())
+                    .job_for(
+                        &self.session.state.jobs_for_run(&self.state.id)?,
+                        name.as_str(),
+                    )
                     .is_none() =>
             {
                 confirmed
@@ -132,8 +135,8 @@ impl<'a> Run<'a> {
     /// Removes the earlier runs of the same collections that have no unfinished job, if this run has done their work or
     /// they have expired.
     fn remove_earlier(&self, code: u8, jobs: &[Listed]) -> Result<()> {
-        let all = RunState::all(&self.session.state)?.into_iter();
-        for run in all.filter(|run| run.key == self.state.key && run.id != self.state.id) {
+        let all = last_runs(self.session, &self.state.key)?.into_iter();
+        for run in all.filter(|run| run.id != self.state.id) {
             let is_replaced = is_verdict(code) || age(run.started) > self.session.resume_within;
             // Every process reads all runs of its checkpoint, so that keeps only the last one.
             let is_kept =
@@ -153,7 +156,7 @@ impl<'a> Run<'a> {
     /// added to `outcomes`.
     pub fn schedule(&self, driver: &Driver<'_>, outcomes: &mut Outcomes) -> Result<Vec<usize>> {
         let (session, mut due) = (self.session, Vec::new());
-        let jobs = session.state.jobs()?;
+        let jobs = session.state.jobs_for_run(&self.state.id)?;
         for job in jobs.iter().filter_map(|job| job.state.as_ref().ok()) {
             if !job.is_done && self.state.has_started(job) && !self.state.has(job) {
                 let (id, name) = (&job.job, job.collection());
@@ -212,7 +215,10 @@ impl<'a> Run<'a> {
 
     /// Records the result. The last error gets the command that continues the run, unless its job has added one.
     pub fn close(mut self, outcomes: &mut Outcomes) -> Result<()> {
-        let (code, jobs) = (outcomes.exit_code(), self.session.state.jobs()?);
+        let (code, jobs) = (
+            outcomes.exit_code(),
+            self.session.state.jobs_for_run(&self.state.id)?,
+        );
         if !is_resumable(code) && self.state.members(&jobs).next().is_none() {
             return self.folder.remove();
         }
@@ -252,15 +258,38 @@ async fn hold_checkpoint(
     };
     let log = checkpoint.log_of(key);
     if let Some((holder, options)) = checkpoint.active_holder(&log).zip(options) {
-        let last = RunState::all(&session.state)?
-            .into_iter()
-            .rfind(|it| it.key == key);
+        let last = last_runs(session, key)?.pop();
         let is_other = last.is_some_and(|run| run.options != *options);
         if is_other || driver.unfinished == Unfinished::Refuse {
             return Err(checkpoint::in_use("the run of this command", &holder));
         }
     }
     checkpoint::take_over(session, checkpoint, &log).await
+}
+
+/// The runs with this key, oldest first. Of those that have reached their end, none before one that has succeeded or
+/// expired. A damaged run must not stop the next night, so it is left out.
+fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
+    let (jobs, mut runs) = (&session.state, Vec::new());
+    let read = |id: &JobId| RunState::read(jobs, id).ok().flatten();
+    jobs.run_index.visit(|id| {
+        let run = read(id)?;
+        if run.exit_code.is_some_and(is_verdict) && jobs.checkpoint().is_none() {
+            return Some(Settled::new(run.started, [&run.key, ""]));
+        }
+        runs.extend((run.key == key).then_some(run));
+        None
+    })?;
+    let settled = jobs.run_index.settled_with(key)?;
+    for run in settled.iter().filter_map(read).filter(|run| run.key == key) {
+        let is_last = run.exit_code == Some(0) || age(run.started) > session.resume_within;
+        runs.push(run);
+        if is_last {
+            break;
+        }
+    }
+    runs.sort_by_key(|run| run.started);
+    Ok(runs)
 }
 
 /// The run that a typed command continues, with its start. Refuses to run beside one that is still active.
@@ -270,10 +299,8 @@ fn to_continue(
     options: &str,
 ) -> Result<Option<(RunFolder, Timestamp)>> {
     let session = driver.session;
-    let all = RunState::all(&session.state)?.into_iter().rev();
-    let since_success = all
-        .filter(|run| run.key == key)
-        .take_while(|run| run.exit_code != Some(0));
+    let all = last_runs(session, key)?.into_iter().rev();
+    let since_success = all.take_while(|run| run.exit_code != Some(0));
     for run in since_success {
         let is_wanted = driver.unfinished == Unfinished::Resume && run.options == options;
         match session.state.open_run(&run.id) {
@@ -321,8 +348,8 @@ fn with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String>
     if label.is_empty() {
         return Ok(key);
     }
-    let mut runs = RunState::all(&driver.session.state)?.into_iter();
-    let last = runs.rfind(|run| run.key == key && run.options == options);
+    let mut runs = last_runs(driver.session, &key)?.into_iter();
+    let last = runs.rfind(|run| run.options == options);
     if last.is_some_and(|run| run.exit_code != Some(0)) {
         return Ok(key);
     }

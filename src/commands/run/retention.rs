@@ -20,7 +20,7 @@ use crate::job::JobKind;
 
 /// Marks every complete archive of a run except the first one of its collection, so that retention counts the run once.
 pub(super) fn mark_repeats(session: &Session, run: &RunState) -> Result<()> {
-    let (jobs, mut counted) = (session.state.jobs()?, BTreeSet::new());
+    let (jobs, mut counted) = (session.state.jobs_for_run(&run.id)?, BTreeSet::new());
     for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
         if run.kind == JobKind::Backup && !counted.insert(job.collection()) {
             put_beside_archive(job, catalog::REPEATED, run.id.as_str().as_bytes())?;

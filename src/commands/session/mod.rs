@@ -198,7 +198,7 @@ impl Session {
 
     /// The unfinished job with the same source and target, if any: locked, its journal not yet opened.
     pub(super) fn unfinished(&self, identity: &Identity) -> Result<Option<(JobFolder, State)>> {
-        for listed in self.state.jobs()? {
+        for listed in self.state.unsettled_jobs()? {
             let Some(state) = self.readable(listed.state, &listed.id)? else {
                 continue;
             };

@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::error::Result;
+pub(in crate::commands) use crate::journal::RUN;
 use crate::journal::{Flag, Note, State};
 
 /// The start of the job by the server's clock, in Unix milliseconds.
@@ -15,8 +16,7 @@ pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
 pub(in crate::commands) const REPLACES: Flag = Flag::named("replaces a job");
 /// True if the last run has `--no-wait-for-index`.
 pub(in crate::commands) const SKIPS_INDEX_WAIT: Note<bool> = Note::named("skips index wait");
-/// The id of the run that the job belongs to.
-pub(in crate::commands) const RUN: Note<String> = Note::named("run");
+
 /// The job has lost its journal and continues with an empty one. It may have changed more than that one says.
 pub(in crate::commands) const JOURNAL_LOST: Flag = Flag::named("journal lost");
 /// The archive of a backup has its final name: later changes of the collection do not matter.

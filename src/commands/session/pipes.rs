@@ -138,7 +138,7 @@ fn folder(session: &Session) -> Result<PathBuf> {
 /// True if an unfinished job reads or writes the file or folder.
 fn is_needed(session: &Session, path: &Path) -> Result<bool> {
     let path = path.display().to_string();
-    let jobs = session.state.jobs()?;
+    let jobs = session.state.unsettled_jobs()?;
     Ok(jobs.iter().any(|job| match &job.state {
         Ok(state) => {
             let identity = &state.spec.identity;

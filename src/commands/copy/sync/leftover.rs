@@ -45,7 +45,7 @@ pub(in crate::commands::copy) async fn cancel_opposite(
     }
     for state in session
         .state
-        .jobs()?
+        .unsettled_jobs()?
         .into_iter()
         .filter_map(|it| it.state.ok())
     {

@@ -188,7 +188,7 @@ pub(crate) fn left_for_clear(
     let is_left = |owed: &Obligation| is_block(owed) && owed.may_stay() && owed.place() == place;
     let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
     let mut folders = Vec::new();
-    for listed in session.state.jobs()? {
+    for listed in session.state.unsettled_jobs()? {
         let is_candidate = !listed.is_running && listed.state.as_ref().is_ok_and(is_backup);
         if is_candidate
             && session

@@ -117,7 +117,7 @@ pub(in crate::commands) fn results(
     options: &DrillOptions,
 ) -> Result<Vec<DrillResult>> {
     let (key, mut all) = (key(options)?, Vec::new());
-    for listed in session.state.jobs()? {
+    for listed in session.state.last_jobs_about(&key)? {
         let is_it = |job: &State| job.is_done && job.spec.identity.is_about_the_same(&key);
         if listed.state.as_ref().is_ok_and(is_it)
             && let Some(bytes) = session.state.read_about(&listed.id, RESULTS)?

@@ -1,0 +1,225 @@
+//! `jobs.index` and `runs.index`: the folders that are settled, so that a command need not open those of earlier nights.
+//!
+//! The file is only a cache, and is never synced. The names in the directory say what exists, so earlier releases, which
+//! do not know the file, may add and remove folders at any time. A folder without a sound line is opened. A line also has
+//! the inode of its folder, so it does not count for a copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Seek as _, SeekFrom, Write as _};
+use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _};
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+
+use crate::disk::{self, Watch};
+use crate::error::{IoContext as _, Result};
+use crate::job::JobId;
+use crate::sync::Mutex;
+
+/// Fewer settled folders are not worth a file.
+const FEWEST: usize = 16;
+
+/// What a settled folder is found by. A year may have 400,000 of them, so texts are kept as hashes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settled {
+    /// In Unix microseconds.
+    started: u64,
+    terms: [u32; 2],
+}
+
+impl Settled {
+    pub fn new(started: Timestamp, terms: [&str; 2]) -> Self {
+        Settled {
+            started: started.as_microsecond().try_into().unwrap_or(0),
+            terms: terms.map(hash),
+        }
+    }
+}
+
+fn hash(text: &str) -> u32 {
+    let [a, b, c, d, ..] = *blake3::hash(text.as_bytes()).as_bytes();
+    u32::from_le_bytes([a, b, c, d])
+}
+
+/// The id that is the name of a folder, as a number.
+fn number(name: &str) -> Option<u32> {
+    u32::from_str_radix(JobId::parse(name).ok()?.as_str(), 16).ok()
+}
+
+fn id(number: u32) -> Result<JobId> {
+    JobId::parse(&format!("{number:08x}"))
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Line {
+    inode: u64,
+    settled: Settled,
+    /// Set during a listing.
+    is_listed: bool,
+}
+
+impl Line {
+    fn text(&self, number: u32) -> String {
+        let (
+            Settled {
+                started,
+                terms: [one, two],
+            },
+            inode,
+        ) = (self.settled, self.inode);
+        let text = format!("{number:08x} {inode:x} {started:x} {one:x} {two:x}");
+        format!("{text} {:x}\n", hash(&text))
+    }
+
+    fn parse(bytes: &[u8]) -> Option<(u32, Line)> {
+        let (text, sum) = std::str::from_utf8(bytes).ok()?.rsplit_once(' ')?;
+        let mut words = text.split(' ');
+        let mut next = || u64::from_str_radix(words.next()?, 16).ok();
+        let (number, inode, started) = (next()? as u32, next()?, next()?);
+        let terms = [next()? as u32, next()? as u32];
+        let line = Line {
+            inode,
+            settled: Settled { started, terms },
+            is_listed: false,
+        };
+        (u32::from_str_radix(sum, 16) == Ok(hash(text))).then_some((number, line))
+    }
+}
+
+/// The folders of `jobs/` or `runs/`.
+#[derive(Debug)]
+pub(crate) struct Index {
+    folder: PathBuf,
+    may_write: bool,
+    known: Mutex<Option<Known>>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    watch: Watch,
+    settled: BTreeMap<u32, Line>,
+    unsettled: BTreeSet<u32>,
+    unwritten: String,
+    lines_in_file: usize,
+}
+
+impl Index {
+    pub(super) fn of(folder: PathBuf, may_write: bool) -> Self {
+        Index {
+            folder,
+            may_write,
+            known: Mutex::default(),
+        }
+    }
+
+    fn file(&self) -> PathBuf {
+        self.folder.with_extension("index")
+    }
+
+    /// Calls `look` for each folder that is not known to be settled. It returns a value for one that is by now.
+    pub fn visit(&self, mut look: impl FnMut(&JobId) -> Option<Settled>) -> Result<()> {
+        let mut known = self.known.lock();
+        let known = known.get_or_insert_with(|| self.read());
+        match known.watch.new_names(&self.folder) {
+            Some(names) => known
+                .unsettled
+                .extend(names.iter().filter_map(|it| number(it))),
+            None => self
+                .list(known)
+                .doing(|| format!("cannot list `{}`", self.folder.display()))?,
+        }
+        for number in known.unsettled.clone() {
+            let id = id(number)?;
+            known.settled.remove(&number);
+            match (
+                fs::symlink_metadata(self.folder.join(id.as_str())),
+                look(&id),
+            ) {
+                (Ok(about), Some(settled)) => {
+                    let line = Line {
+                        inode: about.ino(),
+                        settled,
+                        is_listed: false,
+                    };
+                    known.unwritten += &line.text(number);
+                    known.settled.insert(number, line);
+                }
+                (Err(cause), _) if cause.kind() == ErrorKind::NotFound => {}
+                _ => continue,
+            }
+            known.unsettled.remove(&number);
+        }
+        if self.may_write && known.settled.len() >= FEWEST && !known.unwritten.is_empty() {
+            // Without its line, a folder is opened once more.
+            let _ = self.write(known);
+        }
+        Ok(())
+    }
+
+    /// The folders that were settled at the last visit and have this term, newest first. Rarely one has another term.
+    pub fn settled_with(&self, term: &str) -> Result<Vec<JobId>> {
+        let (known, term) = (self.known.lock(), hash(term));
+        let lines = known.iter().flat_map(|it| &it.settled);
+        let lines = lines.filter(|(_, line)| line.settled.terms.contains(&term));
+        let found = BTreeSet::from_iter(lines.map(|(number, it)| (it.settled.started, *number)));
+        found.into_iter().rev().map(|it| id(it.1)).collect()
+    }
+
+    fn list(&self, known: &mut Known) -> io::Result<()> {
+        let entries = match fs::read_dir(&self.folder) {
+            Err(cause) if cause.kind() == ErrorKind::NotFound => None,
+            entries => Some(entries?),
+        };
+        for entry in entries.into_iter().flatten() {
+            let entry = entry?;
+            let Some(number) = entry.file_name().to_str().and_then(number) else {
+                continue;
+            };
+            // Some file systems list other numbers than their files have.
+            let has = |inode: u64| {
+                entry.ino() == inode || entry.metadata().is_ok_and(|it| it.ino() == inode)
+            };
+            if let Some(line) = known.settled.get_mut(&number).filter(|it| has(it.inode)) {
+                line.is_listed = true;
+            } else {
+                known.unsettled.insert(number);
+            }
+        }
+        known
+            .settled
+            .retain(|_, line| std::mem::take(&mut line.is_listed));
+        known
+            .watch
+            .note_listing(known.settled.len() + known.unsettled.len());
+        Ok(())
+    }
+
+    fn read(&self) -> Known {
+        let mut known = Known::default();
+        let lines = |file: File| BufReader::new(file).split(b'\n').map_while(io::Result::ok);
+        for line in disk::open_regular(&self.file()).into_iter().flat_map(lines) {
+            known.lines_in_file += 1;
+            known.settled.extend(Line::parse(&line));
+        }
+        known
+    }
+
+    /// Processes that write at the same time may spoil each other's lines.
+    fn write(&self, known: &mut Known) -> io::Result<()> {
+        let mut text = std::mem::take(&mut known.unwritten);
+        let mut file = disk::open_private(&self.file())?;
+        if known.lines_in_file > 2 * known.settled.len() {
+            file.set_len(0)?;
+            known.lines_in_file = 0;
+            text = known
+                .settled
+                .iter()
+                .map(|(number, line)| line.text(*number))
+                .collect();
+        }
+        known.lines_in_file += text.lines().count();
+        file.seek(SeekFrom::End(0))?;
+        file.write_all(text.as_bytes())
+    }
+}
