@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crate::archive::ends::sink::{ArchiveSink, SinkOptions};
 use crate::archive::formats::{Format, find_unfinished, folder_of};
 use crate::archive::header::{Contents, Header};
+use crate::archive::layout::folder::manifest::read_head;
 use crate::archive::layout::folder::version_2::{Opening, Version2};
 use crate::archive::layout::{End, Layout, Location, Sealed};
 use crate::archive::open::Archive;
@@ -19,7 +20,7 @@ use crate::disk;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::job::Receipt;
-use crate::storage::{Staging, Storage};
+use crate::storage::{Staging, Storage, is_remote};
 
 /// An unfinished archive. Cheap to clone; holds no open file.
 #[derive(Clone)]
@@ -28,6 +29,8 @@ pub struct UnfinishedArchive {
     header: Header,
     layout: Arc<dyn Layout>,
     name: String,
+    /// See [`UnfinishedArchive::held`].
+    is_held: bool,
 }
 
 impl UnfinishedArchive {
@@ -47,6 +50,7 @@ impl UnfinishedArchive {
         header.options.compression = layout.codec().name().to_owned();
         UnfinishedArchive {
             name: file_name(&header, &*layout, 1),
+            is_held: false,
             storage,
             header,
             layout,
@@ -105,6 +109,7 @@ impl UnfinishedArchive {
                 header: header.initial(),
                 layout,
                 name: name.to_owned(),
+                is_held: false,
             }),
             _ => Err(Error::new(
                 Kind::Mismatch,
@@ -139,7 +144,42 @@ impl UnfinishedArchive {
 
     /// True if an archive with this name exists, finished or not.
     pub fn is_taken(&self) -> Result<bool> {
+        // There an archive is a folder, and has its final name from the start.
+        if self.is_in_store() {
+            return self.storage.is_folder(&self.name);
+        }
         Ok(self.storage.exists(&self.name)? || self.staging().is_unfinished()?)
+    }
+
+    fn is_in_store(&self) -> bool {
+        is_remote(&self.path())
+    }
+
+    /// The archive for the later steps of the process that has just created it, which then need fewer requests. `None` if
+    /// each step should find it again: that costs nothing in a folder, and another process may take over a checkpoint.
+    pub(crate) fn held(self) -> Option<Self> {
+        let is_held = self.is_in_store()
+            && !self.storage.is_append_only()
+            && !self.storage.has_late_writers();
+        is_held.then_some(UnfinishedArchive { is_held, ..self })
+    }
+
+    fn is_unfinished(&self) -> Result<bool> {
+        // It has no report yet.
+        if self.is_held {
+            return self.staging().is_marked();
+        }
+        self.staging().is_unfinished()
+    }
+
+    /// Refuses what has taken the place of a held archive.
+    fn check_header(&self) -> Result<()> {
+        let hash = self.header_hash();
+        match read_head(&self.place()) {
+            Ok(Some(head)) if head.header.hash() == hash => Ok(()),
+            Err(error) if error.kind() != Kind::NotFound => Err(error),
+            _ => UnfinishedArchive::resume(self.storage.clone(), &self.name, &hash).map(drop),
+        }
     }
 
     fn staging(&self) -> Staging<'_> {
@@ -153,11 +193,11 @@ impl UnfinishedArchive {
 
     /// Creates the archive with its header, durably. Overwrites what an earlier try wrote.
     pub fn create(&self, options: SinkOptions) -> Result<ArchiveSink> {
-        let staging = self.staging();
-        if staging.is_published()? {
+        let (staging, is_taken) = (self.staging(), self.is_taken()?);
+        if is_taken && staging.is_published()? {
             return Err(taken(&self.path()));
         }
-        if staging.is_unfinished()? {
+        if is_taken && staging.is_unfinished()? {
             // It may come from an earlier try of this job, or from another job that started in the same second.
             if self.layout.is_begun(&self.place())? {
                 UnfinishedArchive::resume(self.storage.clone(), &self.name, &self.header_hash())?;
@@ -178,7 +218,7 @@ impl UnfinishedArchive {
     /// Opens the archive again and removes everything that was not committed.
     pub fn reopen(&self, receipts: &[&Receipt], options: SinkOptions) -> Result<ArchiveSink> {
         let place = self.place();
-        if !self.staging().is_unfinished()? {
+        if !self.is_unfinished()? {
             return Err(gone(&place));
         }
         let writer = self.layout.reopen(&place, &self.header, receipts)?;
@@ -187,8 +227,11 @@ impl UnfinishedArchive {
 
     /// Writes the end of the archive and makes all of it durable. `receipts` are those of the objects pass.
     pub fn seal(&self, receipts: &[&Receipt], ending: &Ending, has_digest: bool) -> Result<Sealed> {
-        if !self.staging().is_unfinished()? {
+        if !self.is_unfinished()? {
             return self.sealed_before();
+        }
+        if self.is_held {
+            self.check_header()?;
         }
         let mut header = self.header.clone();
         header.finished = Some(ending.finished);
@@ -210,19 +253,20 @@ impl UnfinishedArchive {
         if !self.storage.exists(&self.name)? {
             return Err(gone(&self.place()));
         }
-        self.check_sealed(&self.name)
-    }
-
-    fn check_sealed(&self, key: &str) -> Result<Sealed> {
-        let archive = Archive::open_as(&*self.layout, &Location::new(&self.storage, key))?;
-        if archive.header().hash() != self.header_hash() {
-            return Err(taken(&self.path()));
-        }
+        let archive = self.check_sealed(&self.name)?;
         Ok(Sealed {
             seal: archive.hash().to_owned(),
             object_count: archive.object_count(),
             bytes: archive.bytes(),
         })
+    }
+
+    fn check_sealed(&self, key: &str) -> Result<Archive> {
+        let archive = Archive::open_as(&*self.layout, &Location::new(&self.storage, key))?;
+        if archive.header().hash() != self.header_hash() {
+            return Err(taken(&self.path()));
+        }
+        Ok(archive)
     }
 
     /// The complete archive, published or not.
@@ -235,16 +279,20 @@ impl UnfinishedArchive {
 
     /// Gives the complete archive its final name, durably, and returns its path.
     pub fn publish(&self) -> Result<PathBuf> {
+        self.publish_and_open().map(|_| self.path())
+    }
+
+    /// Like [`UnfinishedArchive::publish`]. Returns a held archive as it was just read back from the store.
+    pub(crate) fn publish_and_open(&self) -> Result<Option<Archive>> {
         let staging = self.staging();
-        if staging.is_unfinished()? {
-            self.check_sealed(&staging.key())?;
+        if self.is_unfinished()? {
+            let archive = self.check_sealed(&staging.key())?;
             staging.publish()?;
-        } else {
-            self.sealed_before()?;
-            // After a crash, the new name may not be durable yet.
-            self.storage.sync_folder("")?;
+            return Ok(self.is_held.then_some(archive));
         }
-        Ok(self.path())
+        self.sealed_before()?;
+        // After a crash, the new name may not be durable yet.
+        self.storage.sync_folder("").map(|()| None)
     }
 
     /// Removes the unfinished archive, if it exists.

@@ -129,7 +129,7 @@ impl<'a> Deletion<'a> {
         // From here on the next prune deletes what is left.
         let is_marked = fits(Mark::at(self.now).save(storage, archive))?;
         if storage.is_folder(archive)? {
-            storage.remove(&format!("{archive}/{MANIFEST}"))?;
+            storage.remove_file(&format!("{archive}/{MANIFEST}"))?;
             if is_marked {
                 return Ok(Removal::Begun);
             }
@@ -175,15 +175,15 @@ pub(crate) fn accepted_key(archive: &str) -> String {
 fn remove_all(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
     for paper in ["report.json", "report.html", "rejects.jsonl", REPEATED] {
-        storage.remove(&format!(".{archive}.{paper}"))?;
+        storage.remove_file(&format!(".{archive}.{paper}"))?;
         if paper != REPEATED {
-            storage.remove(&format!(".{archive}.{paper}.age"))?;
+            storage.remove_file(&format!(".{archive}.{paper}.age"))?;
         }
     }
-    storage.remove(&Verification::key(archive))?;
-    storage.remove(&accepted_key(archive))?;
+    storage.remove_file(&Verification::key(archive))?;
+    storage.remove_file(&accepted_key(archive))?;
     forget_all(storage, archive)?;
-    storage.remove(&Mark::key(archive))
+    storage.remove_file(&Mark::key(archive))
 }
 
 /// Deletes what an earlier prune has left of an archive, if it is time. Returns true if it is gone.

@@ -46,7 +46,7 @@ impl AppendAware {
         }
         let storage = &*self.inner;
         let known = *self.is_marked.lock();
-        let is_marked = known.map_or_else(|| storage.exists(MARK), Ok)?;
+        let is_marked = known.map_or_else(|| storage.has_file(MARK), Ok)?;
         *self.is_marked.lock() = Some(is_marked);
         Ok(is_marked.then_some(Revisions { storage, key }))
     }
@@ -157,12 +157,23 @@ impl Storage for AppendAware {
         }
     }
 
+    fn has_file(&self, key: &str) -> Result<bool> {
+        match self.revisions(key)? {
+            Some(revisions) => revisions.exists(),
+            None => self.inner.has_file(key),
+        }
+    }
+
     fn is_folder(&self, key: &str) -> Result<bool> {
         self.inner.is_folder(key)
     }
 
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
         self.inner.list(folder)
+    }
+
+    fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
+        self.inner.list_starting(start)
     }
 
     fn can_rename(&self) -> bool {
@@ -189,6 +200,13 @@ impl Storage for AppendAware {
             revisions.change(None, |_| true)?;
         }
         Ok(())
+    }
+
+    fn remove_file(&self, key: &str) -> Result<()> {
+        match self.revisions(key)? {
+            Some(_) => self.remove(key),
+            None => self.changing(key)?.remove_file(key),
+        }
     }
 
     fn locked_until(&self, key: &str) -> Result<Option<Timestamp>> {

@@ -4,6 +4,7 @@
 //! with such a name is never what the user meant. The URL of an object store is kept as a path that starts with its
 //! scheme. So all locations can be compared, stored and printed in the same way; [`open`] distinguishes them again.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use super::revisions::OldRevisions;
 use super::{Local, Storage};
 use crate::error::{Error, Kind, Result};
 use crate::retry::Policy;
+use crate::sync::Mutex;
 
 /// These schemes are recognised even without `//`.
 const SCHEMES: [&str; 12] = [
@@ -154,8 +156,54 @@ pub(crate) fn open_for_backup(
     policy: &Policy,
     writing: Writing,
 ) -> Result<Arc<dyn Storage>> {
-    let bare = open_bare(place, policy, writing.is_group_readable)?;
-    Ok(Arc::new(AppendAware::new(bare, writing.is_append_only)))
+    Places::default().open(place, policy, writing)
+}
+
+/// The locations that one command has opened. Its jobs share the connections, and what is known about each location.
+#[derive(Default)]
+pub(crate) struct Places {
+    folders: Mutex<BTreeMap<PathBuf, Local>>,
+    buckets: Mutex<BTreeMap<PathBuf, Remote>>,
+}
+
+impl Places {
+    /// As [`open_for_backup`].
+    pub fn open(
+        &self,
+        place: &Path,
+        policy: &Policy,
+        writing: Writing,
+    ) -> Result<Arc<dyn Storage>> {
+        let bare = self.open_bare(place, policy, writing.is_group_readable)?;
+        Ok(Arc::new(AppendAware::new(bare, writing.is_append_only)))
+    }
+
+    fn open_bare(
+        &self,
+        place: &Path,
+        policy: &Policy,
+        is_group_readable: bool,
+    ) -> Result<Arc<dyn Storage>> {
+        let Some(address) = place.to_str().and_then(address) else {
+            let mut folders = self.folders.lock();
+            let local = folders
+                .entry(place.to_owned())
+                .or_insert_with(|| Local::at(place))
+                .clone();
+            return Ok(Arc::new(if is_group_readable {
+                local.readable_by_group()
+            } else {
+                local
+            }));
+        };
+        let mut buckets = self.buckets.lock();
+        let remote = match buckets.get(place).and_then(|it| it.for_next_job(policy)) {
+            Some(remote) => remote,
+            None => Remote::open(&address?, policy)?,
+        };
+        buckets.insert(place.to_owned(), remote.clone());
+        Ok(Arc::new(remote))
+    }
 }
 
 /// The revisions at a location that no longer count.
@@ -169,11 +217,7 @@ pub(crate) fn open_bare(
     policy: &Policy,
     is_group_readable: bool,
 ) -> Result<Arc<dyn Storage>> {
-    match place.to_str().and_then(address) {
-        Some(address) => Ok(Arc::new(Remote::open(&address?, policy)?)),
-        None if is_group_readable => Ok(Arc::new(Local::at(place).readable_by_group())),
-        None => Ok(Arc::new(Local::at(place))),
-    }
+    Places::default().open_bare(place, policy, is_group_readable)
 }
 
 /// A policy with a short time limit, for requests during which the user sees no progress.

@@ -1,22 +1,28 @@
 //! A local folder. New files have mode 0600 and new folders 0700, or 0640 and 0750 if the group may read them. Existing
 //! folders keep their mode.
 
+mod names;
+
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rustix::fs::{Access, access};
 
 use super::{AppendFile, Handle, Storage, Written};
 use crate::disk;
 use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::sync::Mutex;
+use names::Names;
 
 /// A local folder.
 #[derive(Clone, Debug)]
 pub struct Local {
     root: PathBuf,
     is_group_readable: bool,
+    names: Arc<Mutex<Names>>,
 }
 
 impl Local {
@@ -25,6 +31,7 @@ impl Local {
         Local {
             root: root.into(),
             is_group_readable: false,
+            names: Arc::default(),
         }
     }
 
@@ -174,6 +181,11 @@ impl Storage for Local {
         }
         found.sort();
         Ok(found)
+    }
+
+    fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
+        let found = self.names.lock().starting(&self.path(""), start);
+        found.doing(|| self.cannot("list", ""))
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {

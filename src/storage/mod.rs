@@ -23,7 +23,7 @@ pub(crate) mod small_file;
 mod staging;
 
 pub use destination::{Destination, hurried, is_remote, open, open_for_group};
-pub(crate) use destination::{Writing, old_revisions, open_bare, open_for_backup};
+pub(crate) use destination::{Places, Writing, old_revisions, open_bare, open_for_backup};
 pub use hooked::{Call, Hooked};
 pub use local::Local;
 pub(crate) use remote::meaning::is_locked;
@@ -110,11 +110,23 @@ pub trait Storage: Send + Sync {
     /// True if a file or folder with this name exists.
     fn exists(&self, key: &str) -> Result<bool>;
 
+    /// Like [`Storage::exists`] for a name that no folder has. This saves a request.
+    fn has_file(&self, key: &str) -> Result<bool> {
+        self.exists(key)
+    }
+
     /// True if a folder with this name exists.
     fn is_folder(&self, key: &str) -> Result<bool>;
 
     /// The entries of a folder, sorted by name, with their lengths in bytes; empty if the folder does not exist.
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>>;
+
+    /// Those entries of the destination itself whose names start with `start`.
+    fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
+        let mut entries = self.list("")?;
+        entries.retain(|(name, _)| name.starts_with(start));
+        Ok(entries)
+    }
 
     /// False if the store does not support [`Storage::rename`] and [`Storage::replace`].
     fn can_rename(&self) -> bool {
@@ -129,6 +141,11 @@ pub trait Storage: Send + Sync {
 
     /// Removes a file, or a folder with its content. A missing one is not an error.
     fn remove(&self, key: &str) -> Result<()>;
+
+    /// Like [`Storage::remove`] for a name that no folder has. This saves a request.
+    fn remove_file(&self, key: &str) -> Result<()> {
+        self.remove(key)
+    }
 
     /// The time until which the store keeps an object whatever is asked of it, if it says so. For a legal hold this is
     /// the last possible time.

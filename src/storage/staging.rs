@@ -67,6 +67,11 @@ impl<'a> Staging<'a> {
         }
     }
 
+    /// True if it has the marker file, whether a report overrules that or not.
+    pub(crate) fn is_marked(&self) -> Result<bool> {
+        self.storage.has_file(&self.mark())
+    }
+
     /// True if a folder has the final name, and no manifest.
     pub(crate) fn lacks_manifest(&self) -> Result<bool> {
         let manifest = format!("{}/{MANIFEST}", self.name);
@@ -81,7 +86,7 @@ impl<'a> Staging<'a> {
     /// True if the backup of this archive came to its end.
     pub(crate) fn was_finished(&self) -> Result<bool> {
         let [plain, encrypted] = self.reports();
-        Ok(self.storage.exists(&plain)? || self.storage.exists(&encrypted)?)
+        Ok(self.storage.has_file(&plain)? || self.storage.has_file(&encrypted)?)
     }
 
     /// True if the name belongs to a published archive, or to anything else that must not be replaced.
@@ -99,7 +104,7 @@ impl<'a> Staging<'a> {
     pub fn publish(&self) -> Result<()> {
         match self.storage.can_rename() {
             true => self.storage.rename(&self.key(), self.name),
-            false => self.storage.remove(&self.mark()),
+            false => self.storage.remove_file(&self.mark()),
         }
     }
 

@@ -4,6 +4,7 @@ mod clear;
 mod diff;
 mod drill;
 mod identity;
+mod many;
 mod nights;
 mod reads;
 mod recovery;

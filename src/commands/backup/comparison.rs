@@ -7,12 +7,15 @@ use crate::archive::Archive;
 use crate::commands::backup::DECRYPTED;
 use crate::commands::backup::facts::BackupFacts;
 use crate::commands::backup::job::{Backup, open_without_key};
-use crate::commands::compare::diff::{Comparison, Difference, LATE, another_life, verify_backup};
+use crate::commands::compare::diff::{
+    Comparison, Difference, Inspected, LATE, another_life, verify_backup,
+};
 use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
 use crate::commands::inventory::record;
+use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{Doubt, Same};
-use crate::commands::live::obligations;
+use crate::commands::live::{lookup, obligations};
 use crate::commands::session::apart;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -80,14 +83,14 @@ impl Backup<'_> {
     async fn read_back(&self, job: &Job, facts: &BackupFacts) -> Result<ReadBack> {
         let (storage, name) = (self.storage.clone(), facts.created()?.archive.clone());
         let read = async {
-            let archive = apart(move || Archive::open_to_check_in(&storage, &name)).await?;
-            let compared = match archive.is_readable() {
-                true => Some(
-                    self.in_one_life(Box::pin(self.compare(job, &archive)))
-                        .await,
-                ),
-                false => None,
+            let archive = match self.published.get() {
+                Some(archive) => archive.clone(),
+                None => apart(move || Archive::open_to_check_in(&storage, &name)).await?,
             };
+            let mut compared = None;
+            if archive.is_readable() {
+                compared = Some(Box::pin(self.compare_with_source(job, facts, &archive)).await);
+            }
             apart(move || {
                 match &compared {
                     Some(Ok(found)) => archive.verify_after(&found.one.tenants)?,
@@ -100,7 +103,56 @@ impl Backup<'_> {
         self.session.stop.cuts_short(Box::pin(read)).await
     }
 
-    async fn compare(&self, job: &Job, archive: &Archive) -> Result<Comparison> {
+    async fn compare_with_source(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+        archive: &Archive,
+    ) -> Result<Comparison> {
+        match self.just_inspected(facts).await? {
+            // The comparison ends with a look at the shards. If they are those of the job, they have been all the time.
+            Some(source) => Box::pin(self.compare(job, archive, Some(source))).await,
+            None => {
+                self.in_one_life(Box::pin(self.compare(job, archive, None)))
+                    .await
+            }
+        }
+    }
+
+    /// What this run has learnt at the end of its reading, if that is all a comparison needs.
+    async fn just_inspected(&self, facts: &BackupFacts) -> Result<Option<Inspected>> {
+        let (marks, name) = (self.guard.marks(), &self.request.collection);
+        if self.resumed > 0
+            || self.is_before_clear
+            || marks.need_witnesses()
+            || self.is_replicated()
+        {
+            return Ok(None);
+        }
+        let found = match lookup::look_for(self.session, &self.client, name, self.version.clone())
+            .await
+        {
+            // It is deleted, or its name is an alias.
+            Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Usage) => return Ok(None),
+            found => found?,
+        };
+        if found.definition.has_tenants()? || self.is_replicated() {
+            return Ok(None);
+        }
+        Ok(Some(Inspected {
+            handle: Handle::new(self.session, &self.client, name, &found.definition),
+            found,
+            marks,
+            count: facts.at_end()?.counted,
+        }))
+    }
+
+    async fn compare(
+        &self,
+        job: &Job,
+        archive: &Archive,
+        source: Option<Inspected>,
+    ) -> Result<Comparison> {
         let (session, since) = (self.session, self.since()?);
         let mut found = verify_backup(
             session,
@@ -109,6 +161,7 @@ impl Backup<'_> {
             &since,
             &self.folder,
             self.is_before_clear,
+            source,
         )
         .await?;
         let counts = &mut found.counts;

@@ -12,8 +12,8 @@ use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReplicaCheck;
-use crate::commands::live::identity::Same;
 use crate::commands::live::identity::replicas;
+use crate::commands::live::identity::{Same, look_at};
 use crate::commands::live::lookup;
 use crate::commands::live::source::list_aliases;
 use crate::commands::live::tenants::activation::{ActivatingSource, UNCOUNTED};
@@ -22,7 +22,7 @@ use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::job::Job;
-use crate::model::Tenant;
+use crate::model::{Definition, Tenant};
 use crate::weaviate::definitions_match;
 
 /// An insertion behind the cursor and a deletion ahead of it look like an unlisted object, but not this often in a row.
@@ -35,10 +35,11 @@ impl Backup<'_> {
     /// Counts again after everything is read, and returns the definition if it changed.
     pub(super) async fn look_again(&self, job: &Job, facts: &BackupFacts) -> Result<AtEnd> {
         let name = &self.request.collection;
-        let found = lookup::find(self.session, &self.client, name).await?;
+        let found =
+            lookup::look_for(self.session, &self.client, name, self.version.clone()).await?;
         replicas::keep(self.session, &self.client, &self.folder)?;
         self.look_at_tenants().await?;
-        self.check_identity().await?;
+        self.check_identity(&found.definition).await?;
         let presence = &self.seen.presence;
         let counted = presence
             .counted(&self.seen.chosen)
@@ -65,7 +66,12 @@ impl Backup<'_> {
     }
 
     /// All objects must come from the same collection.
-    async fn check_identity(&self) -> Result<()> {
+    async fn check_identity(&self, found: &Definition) -> Result<()> {
+        let marks = self.guard.marks();
+        if !marks.need_witnesses() {
+            let same = look_at(&self.client, &self.request.collection, found, &marks).await?;
+            return self.guard.judge(same);
+        }
         let same = self.ask_identity().await?;
         self.guard.judge(same)
     }
@@ -90,6 +96,19 @@ impl Backup<'_> {
 
     pub(super) fn started_on_server(&self) -> Result<i64> {
         began(&self.state)
+    }
+
+    pub(super) fn is_replicated(&self) -> bool {
+        self.client.replication(&self.request.collection).is_some()
+    }
+
+    /// True if a whole collection without tenants was read, and all counts agree. Every run of the job gets the same answer.
+    pub(super) fn is_counted_whole(&self, job: &Job, facts: &BackupFacts) -> Result<bool> {
+        let (read, at_end) = (self.objects_read(job)?, facts.at_end()?);
+        Ok(!self.selection.selects_objects()
+            && !self.seen.live.definition.has_tenants()?
+            && at_end.uncounted == 0
+            && [facts.created()?.counted, at_end.counted] == [read; 2])
     }
 
     /// Compares the ids if the counts differ. A live object that is missing in the archive and older than the backup is
@@ -175,6 +194,10 @@ impl Backup<'_> {
         let mut census = if self.lineage.is_version_2() {
             merge(self.index(job)?, live, &since).await?
         } else {
+            // An earlier run may have left this out, before the collection had replicas.
+            if self.resumed > 0 && self.is_counted_whole(job, facts)? {
+                self.seal(job, facts, None)?;
+            }
             let archive = archive.insert(self.unfinished_archive(facts)?.sealed()?);
             let (source, lanes) = (archive.source(), reconcile::lanes_in_order(archive));
             merge(Keys::within(policy, &source, lanes), live, &since).await?

@@ -169,6 +169,9 @@ impl Backup<'_> {
     }
 
     pub(super) fn unfinished_archive(&self, facts: &BackupFacts) -> Result<UnfinishedArchive> {
+        if let Some(held) = self.held.get() {
+            return Ok(held.clone());
+        }
         let created = facts.created()?;
         if self.lineage.is_version_2() {
             let opening = workspace(&self.folder).require(OPENING)?;
@@ -192,6 +195,9 @@ impl Backup<'_> {
             .iter()
             .try_for_each(|it| it.names(archive.name()))?;
         archive.create(self.sink_options())?;
+        if let Some(held) = archive.clone().held() {
+            self.held.get_or_init(|| held);
+        }
         Ok(Created {
             archive: archive.name().to_owned(),
             header: archive.header_hash(),
@@ -339,7 +345,10 @@ impl Backup<'_> {
         if self.lineage.is_version_2() {
             self.keep_from_workspace()?;
         }
-        self.unfinished_archive(facts)?.publish()?;
+        let opened = self.unfinished_archive(facts)?.publish_and_open()?;
+        if let Some(archive) = opened.filter(|_| !self.lineage.is_version_2()) {
+            self.published.get_or_init(|| archive);
+        }
         let published = self.folder.update_state(|state| PUBLISHED.set(state));
         published.map(drop)
     }

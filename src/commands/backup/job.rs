@@ -3,13 +3,14 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
-use crate::archive::{Archive, Outline, Selection, Trailer};
+use crate::archive::{Archive, Outline, Selection, Trailer, UnfinishedArchive};
 use crate::commands::backup::lease::{self, Lease};
 use crate::commands::backup::lineage::Lineage;
 use crate::commands::backup::papers::put_paper;
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{BackupOptions, DECRYPTED, archive_name};
 use crate::commands::compare::verify::stage;
+use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::record;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::Guard;
@@ -49,6 +50,12 @@ pub(super) struct Backup<'a> {
     pub(super) is_before_clear: bool,
     /// Set once the document for a pipe is started.
     pub(super) stream: OnceLock<Arc<Stream>>,
+    /// The version of the server at the start of this run.
+    pub(super) version: String,
+    /// The archive in an object store, if this run has created it.
+    pub(super) held: OnceLock<UnfinishedArchive>,
+    /// That archive as it was read back for its publication, unless it needs a key or a base.
+    pub(super) published: OnceLock<Archive>,
 }
 
 /// A backup whose job is done. Its lease is removed after the files beside its archive are written.
@@ -57,6 +64,10 @@ pub(super) struct FinishedBackup<'a> {
     pub(super) storage: &'a Arc<dyn Storage>,
     pub(super) folder: &'a JobFolder,
     pub(super) stream: Option<&'a Arc<Stream>>,
+    /// The archive, if it is open already.
+    pub(super) opened: Option<&'a Archive>,
+    pub(super) new_archives: Option<&'a NewArchives>,
+    pub(super) is_catalogued_by_run: bool,
 }
 
 /// Does what is left of a finished job that still has its lease, because its process was killed at the last moment.
@@ -67,7 +78,7 @@ pub(in crate::commands) fn complete_if_killed(
 ) {
     let (id, collection) = (&job.job, job.collection());
     let complete = || {
-        if !storage.exists(&lease::key(collection, id))? {
+        if !storage.has_file(&lease::key(collection, id))? {
             return Ok(());
         }
         let folder = &session.state.open_job(id)?;
@@ -77,6 +88,9 @@ pub(in crate::commands) fn complete_if_killed(
                 storage,
                 folder,
                 stream: None,
+                opened: None,
+                new_archives: None,
+                is_catalogued_by_run: false,
             };
             finished.complete(&report::summary_of_finished(folder)?)?;
         }
@@ -93,9 +107,20 @@ pub(in crate::commands) fn complete_if_killed(
 impl FinishedBackup<'_> {
     /// Writes the report, the catalogue and the files beside the archive. May be repeated.
     pub(super) fn complete(&self, summary: &Summary) -> Result<()> {
-        self.complete_report(summary)?;
+        stage::complete_report(self.folder)?;
+        let is_different = summary.verdict == Verdict::Different;
+        let archive = match self.opened.filter(|_| !is_different) {
+            Some(archive) => Ok(archive.clone()),
+            None => open_without_key(self.storage, &archive_name(self.folder)?),
+        };
+        match &archive {
+            Ok(archive) => self.complete_report(summary, archive)?,
+            // The verification has already reported that the archive cannot be opened.
+            Err(_) if is_different => {}
+            Err(_) => return archive.map(drop),
+        }
         self.put_papers_beside()?;
-        self.record(summary)
+        self.record(summary, archive)
     }
 
     /// Writes the report and the list of unreadable objects next to the archive, as hidden files, so that patterns for
@@ -118,17 +143,22 @@ impl FinishedBackup<'_> {
 
     /// Adds the archive to the catalogue, and its verification to the files beside it. The backup is complete without
     /// either.
-    fn record(&self, summary: &Summary) -> Result<()> {
+    fn record(&self, summary: &Summary, archive: Result<Archive>) -> Result<()> {
         let state = self.folder.state()?;
         let (is_verified, is_decrypted) = (stage::WANTED.is_in(&state), DECRYPTED.is_in(&state));
-        let name = archive_name(self.folder)?;
-        let recorded = open_without_key(self.storage, &name).and_then(|archive| {
+        let recorded = archive.and_then(|archive| {
             match summary.verdict {
                 Verdict::Complete if is_verified => {
                     record::verified_with(&archive, true, is_decrypted)?
                 }
                 Verdict::Different if is_verified => record::differs(&archive)?,
                 _ => {}
+            }
+            if let Some(new) = self.new_archives {
+                new.add(&archive);
+            }
+            if self.is_catalogued_by_run {
+                return Ok(());
             }
             record::add(&archive)
         });
@@ -140,16 +170,9 @@ impl FinishedBackup<'_> {
     }
 
     /// Adds the parts of the report that depend on the archive.
-    fn complete_report(&self, summary: &Summary) -> Result<()> {
-        stage::complete_report(self.folder)?;
-        let name = archive_name(self.folder)?;
-        let archive = match open_without_key(self.storage, &name) {
-            // The verification has already reported that the archive cannot be opened.
-            Err(_) if summary.verdict == Verdict::Different => return Ok(()),
-            archive => archive?,
-        };
+    fn complete_report(&self, summary: &Summary, archive: &Archive) -> Result<()> {
         let all = Selection::default();
-        let mut account = Account::of(&archive, &all, summary.notes.clone());
+        let mut account = Account::of(archive, &all, summary.notes.clone());
         if let Some((trailer, seal)) = self.stream.and_then(|stream| stream.sealed.get()) {
             (account.trailer, account.seal) = (Some(trailer), seal);
         }

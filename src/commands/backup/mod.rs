@@ -35,6 +35,7 @@ use std::sync::{Arc, OnceLock};
 use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
+use super::inventory::new_archives::NewArchives;
 use super::inventory::reading::ArchivesInUse;
 use super::live::identity::{Guard, check_address, warn_of_unfinished_writers};
 use super::live::lookup::{self, LiveCollection};
@@ -48,7 +49,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Identity};
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::pipe::Selection;
-use crate::storage::{self, Storage, Writing};
+use crate::storage::{Places, Storage, Writing};
 use crate::weaviate::{Client, Role};
 use discard::discard;
 pub(super) use discard::{cancel, discard_orphan};
@@ -97,12 +98,20 @@ impl BackupOptions {
 
     /// The storage whose root is the destination.
     pub(super) fn storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
+        self.storage_among(session, &Places::default())
+    }
+
+    /// The same, over the connections of earlier jobs.
+    pub(super) fn storage_among(
+        &self,
+        session: &Session,
+        places: &Places,
+    ) -> Result<Arc<dyn Storage>> {
         let writing = Writing {
             is_group_readable: self.is_group_readable,
             is_append_only: self.is_append_only,
         };
-        let storage =
-            storage::open_for_backup(&self.destination, &session.context().policy, writing)?;
+        let storage = places.open(&self.destination, &session.context().policy, writing)?;
         Ok(match session.state.checkpoint() {
             Some(checkpoint) => checkpoint.fence(storage),
             None => storage,
@@ -136,6 +145,8 @@ pub(super) fn back_up<'a>(
             follow,
             is_repeated: false,
             sequel: None,
+            new_archives: driver.new_archives,
+            is_catalogued_by_run: driver.run.is_some() && !is_before_clear,
         })
     };
     Box::pin(async move {
@@ -189,6 +200,8 @@ struct BackupOperation<'a> {
     /// True for the job after [`Sequel::ReadAgain`], however old the first one has become.
     is_repeated: bool,
     sequel: Option<Sequel>,
+    new_archives: Option<&'a NewArchives>,
+    is_catalogued_by_run: bool,
 }
 
 struct BackupPlan {
@@ -417,6 +430,9 @@ impl Operation for BackupOperation<'_> {
             selection: plan.selection,
             unselected: Arc::default(),
             stream: OnceLock::new(),
+            version: plan.found.version,
+            held: OnceLock::new(),
+            published: OnceLock::new(),
             session,
         };
         let outcome = session
@@ -431,6 +447,9 @@ impl Operation for BackupOperation<'_> {
                 storage,
                 folder: &verb.folder,
                 stream: verb.stream.get(),
+                opened: verb.published.get(),
+                new_archives: self.new_archives,
+                is_catalogued_by_run: self.is_catalogued_by_run,
             };
             finished.complete(summary)?;
         }

@@ -59,6 +59,8 @@ impl Verb for Backup<'_> {
                 facts.create(created);
             }
             Stage::LookAgain => facts.end(self.look_again(job, &facts).await?),
+            // This seal only lets the comparison of the ids read the archive.
+            Stage::Seal if self.is_counted_whole(job, &facts)? && !self.is_replicated() => {}
             Stage::Seal => self.seal(job, &facts, None)?,
             Stage::Compare => {
                 facts.compare(self.compare_ids(job, &facts).await?);

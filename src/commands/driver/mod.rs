@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::commands::access::Transfer;
 use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::live::tenants::record;
 use crate::commands::request::{Request, Work};
 use crate::commands::session::notes::{JOURNAL_LOST, REPLACES, RESUMED, RUN, SKIPS_INDEX_WAIT};
@@ -117,6 +118,8 @@ pub(super) struct Driver<'a> {
     pub step_of: Option<Work>,
     /// The roles and users that the target gets before the objects.
     pub access: Option<&'a Transfer<'a>>,
+    /// Gets the archives of backups. A run adds them to their catalogues at its end.
+    pub new_archives: Option<&'a NewArchives>,
 }
 
 impl<'a> Driver<'a> {
@@ -131,6 +134,7 @@ impl<'a> Driver<'a> {
             is_by_id: false,
             step_of: None,
             access: None,
+            new_archives: None,
         }
     }
 
@@ -192,7 +196,9 @@ impl<'a> Driver<'a> {
         let identity = operation.identity(&plan);
         if earlier.is_none()
             && self.unfinished == Unfinished::Resume
-            && let Some(finished) = session.last_finished(&identity)?
+            // A backup is made again.
+&& identity.kind != JobKind::Backup
+&& let Some(finished) = session.state.last_finished(&identity)?
             && let Some(outcome) = Box::pin(operation.repeat(&plan, &finished)).await?
         {
             return self.add_access().await.map(|()| outcome);
@@ -390,31 +396,35 @@ impl NewJob<'_> {
             identity,
             tuning: session.tuning.clone(),
         };
-        let folder = session.state.create_with(&spec, session.store, |folder| {
-            folder.update_state(|state| {
-                state.reached.clone_from(&session.reached);
-                self.driver.note_run(state);
-                if let Some(partition) = &self.driver.request.partition {
-                    RUN_ID.set(state, &partition.run_id);
-                    SHARES.set(state, &partition.count);
+        let note = |state: &mut State| {
+            state.reached.clone_from(&session.reached);
+            self.driver.note_run(state);
+            if let Some(partition) = &self.driver.request.partition {
+                RUN_ID.set(state, &partition.run_id);
+                SHARES.set(state, &partition.count);
+            }
+            if self.doubts.is_some() {
+                REPLACES.set(state);
+            }
+            note(state);
+        };
+        let folder = session
+            .state
+            .create_noting(&spec, session.store, note, |folder| {
+                self.driver.record(self.work, folder)?;
+                for owed in self.taken_over {
+                    folder.save_obligation(owed)?;
                 }
-                if self.doubts.is_some() {
-                    REPLACES.set(state);
+                if let Some(text) = &self.inactive_tenants {
+                    folder.save(record::FILE, text.as_bytes())?;
                 }
-                note(state);
+                for (collection, bytes) in
+                    self.doubts.iter().flatten().filter(|it| !it.1.is_empty())
+                {
+                    folder.save_doubts(collection, bytes)?;
+                }
+                fill(folder)
             })?;
-            self.driver.record(self.work, folder)?;
-            for owed in self.taken_over {
-                folder.save_obligation(owed)?;
-            }
-            if let Some(text) = &self.inactive_tenants {
-                folder.save(record::FILE, text.as_bytes())?;
-            }
-            for (collection, bytes) in self.doubts.iter().flatten().filter(|it| !it.1.is_empty()) {
-                folder.save_doubts(collection, bytes)?;
-            }
-            fill(folder)
-        })?;
         Ok(Claimed {
             opened: folder.open_store()?,
             state: folder.state()?,

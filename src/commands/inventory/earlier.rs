@@ -2,16 +2,18 @@
 //!
 //! Only as many archives are opened as the answer needs, because a destination may have thousands.
 
-use std::collections::BTreeMap;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::archive::Archive;
-use crate::catalog::{Entry, Verification};
+use crate::archive::{Archive, short_name};
+use crate::catalog::{self, Entry, Verification};
 use crate::commands::inventory::archived::{
     Archived, entry, entry_at, split_name, stamp, stamp_of,
 };
+use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::Result;
@@ -69,7 +71,9 @@ impl fmt::Display for Shrinkage {
 /// The folder or the bucket of some archives.
 struct Folder {
     storage: Arc<dyn Storage>,
-    names: Vec<String>,
+    names: BTreeSet<String>,
+    /// The number of objects of each archive in the catalogue.
+    counts: OnceCell<BTreeMap<String, u64>>,
 }
 
 impl Folder {
@@ -81,7 +85,35 @@ impl Folder {
             .into_iter()
             .map(|(name, _)| name)
             .collect();
-        Ok(Folder { storage, names })
+        Ok(Folder {
+            storage,
+            names,
+            counts: OnceCell::new(),
+        })
+    }
+
+    fn names_of(&self, collection: &str) -> impl Iterator<Item = &String> + use<'_> {
+        let start = short_name(collection) + "_";
+        self.names
+            .range(start.clone()..)
+            .take_while(move |it| it.starts_with(&start))
+    }
+
+    /// False if the catalogue has all other archives of the collection, so that none is encrypted, and none is much larger.
+    fn may_warn_of(&self, later: &Entry) -> bool {
+        let read = || -> BTreeMap<String, u64> {
+            let entries = catalog::cached(&*self.storage)
+                .unwrap_or_default()
+                .into_iter();
+            entries.map(|it| (it.file, it.object_count)).collect()
+        };
+        let mut others = self
+            .names_of(&later.collection)
+            .filter(|name| **name != later.file && stamp_of(name, &later.collection).is_some());
+        others.any(|name| {
+            let count = self.counts.get_or_init(read).get(name);
+            count.is_none_or(|it| later.object_count.saturating_mul(2) < *it)
+        })
     }
 
     /// The good archives of a collection whose names have an earlier stamp, newest first. Opens at most `most`.
@@ -91,7 +123,7 @@ impl Folder {
         stamp: &str,
         most: usize,
     ) -> impl Iterator<Item = Entry> + use<'_> {
-        let stamped = self.names.iter();
+        let stamped = self.names_of(collection);
         let stamped = stamped.filter_map(|name| Some((stamp_of(name, collection)?, name)));
         let mut names: Vec<(&str, &String)> = stamped.filter(|it| it.0 < stamp).collect();
         names.sort_unstable();
@@ -139,12 +171,25 @@ pub(crate) fn warn_of_shrinkage(
     archives: &[PathBuf],
     baseline: Baseline,
 ) -> Vec<Shrinkage> {
+    warn_of_shrinkage_among(session, archives, baseline, &NewArchives::default())
+}
+
+/// The same after backups, which know their `new` archives.
+pub(in crate::commands) fn warn_of_shrinkage_among(
+    session: &Session,
+    archives: &[PathBuf],
+    baseline: Baseline,
+    new: &NewArchives,
+) -> Vec<Shrinkage> {
     let mut folders: BTreeMap<&Path, Option<Folder>> = BTreeMap::new();
     let mut found = Vec::new();
     for path in archives {
         let folder = folders.entry(folder_of(path));
         if let Some(folder) = folder.or_insert_with_key(|path| Folder::read(session, path).ok())
-            && let Ok(later) = entry_at(&folder.storage, path)
+            && new
+                .known(path)
+                .is_none_or(|later| folder.may_warn_of(&later))
+            && let Ok(later) = new.entry_at(&folder.storage, path)
         {
             let mut earlier = folder.of_group_before(&later, MOST_OPENED).peekable();
             if let Some(last) = earlier.peek().filter(|it| folder.is_encrypted(it))

@@ -78,7 +78,9 @@ impl Listing {
             let rest = name.strip_prefix(&start).unwrap_or_default();
             rest.starts_with("_full_") || rest.starts_with("_diff_")
         };
-        let mut listing = Listing::with(storage, &catalog::cached(&**storage)?, is_wanted)?;
+        let mut names = BTreeMap::from_iter(storage.list_starting(&format!("{start}_"))?);
+        names.extend(storage.list_starting(&format!(".{start}_"))?);
+        let mut listing = Listing::among(storage, names, &catalog::cached(&**storage)?, is_wanted)?;
         listing
             .archives
             .retain(|it| it.entry.collection == collection);
@@ -91,7 +93,20 @@ impl Listing {
         known: &[Entry],
         is_wanted: impl Fn(&str) -> bool,
     ) -> Result<Self> {
-        let names: BTreeMap<String, u64> = storage.list("")?.into_iter().collect();
+        Listing::among(
+            storage,
+            storage.list("")?.into_iter().collect(),
+            known,
+            is_wanted,
+        )
+    }
+
+    fn among(
+        storage: &Arc<dyn Storage>,
+        names: BTreeMap<String, u64>,
+        known: &[Entry],
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Self> {
         let shown: Vec<(&str, u64)> = names
             .iter()
             .filter(|(name, _)| !name.starts_with('.') && is_wanted(name))

@@ -10,6 +10,7 @@ mod earlier;
 mod fresh;
 mod history;
 pub(super) mod listing;
+pub(super) mod new_archives;
 mod protected;
 mod prune;
 pub(super) mod reading;
@@ -24,7 +25,6 @@ use crate::error::{Error, Kind, Result};
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 
-pub(super) use archived::entry_at;
 pub use archived::{Archived, Status};
 pub use choice::latest_archives;
 pub(super) use choice::use_archive;
@@ -33,8 +33,8 @@ pub(crate) use choice::{
     replace_archives,
 };
 pub(crate) use details::{details_at, outline_at};
-pub(super) use earlier::next_older;
 pub(crate) use earlier::{Baseline, Shrinkage, warn_of_shrinkage};
+pub(super) use earlier::{next_older, warn_of_shrinkage_among};
 pub(crate) use fresh::{CheckedCollection, check_collections};
 pub use fresh::{Freshness, check_fresh};
 pub(crate) use history::accept_losses;

@@ -23,7 +23,8 @@ use super::backup::{self, Follow};
 use super::check::repair;
 use super::driver::Driver;
 use super::driver::checkpoint;
-use super::inventory::{Baseline, warn_of_shrinkage};
+use super::inventory::new_archives::NewArchives;
+use super::inventory::{Baseline, warn_of_shrinkage_among};
 use super::request::{BackupOptions, Request, Work};
 use super::session::question::Confirm;
 use super::session::server::{Server, Servers};
@@ -32,6 +33,7 @@ use super::{clear, copy, restore};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::retry::Policy;
+use crate::storage::Places;
 use open::Run;
 pub use outcomes::Outcomes;
 pub(crate) use outcomes::{combined_exit_code, is_resumable};
@@ -190,8 +192,11 @@ impl Caller {
             Some(run) => run.schedule(driver, outcomes)?.into(),
             None => (0..names.len()).collect(),
         };
-        let mut recorders = Vec::new();
-        for mut recorder in run.iter().flat_map(|run| Recorder::of(request, &run.state)) {
+        let (mut recorders, new) = (Vec::new(), &NewArchives::default());
+        for mut recorder in run
+            .iter()
+            .flat_map(|run| Recorder::of(request, &run.state, new))
+        {
             match recorder.start(session, outcomes) {
                 Ok(()) => recorders.push(recorder),
                 Err(error) => {
@@ -205,11 +210,13 @@ impl Caller {
             .len()
             .min(request.limits.parallel_collections.get() as usize);
         let (open, names) = (run.as_ref(), &names);
+        let servers = &Vec::from_iter((0..slots).map(|_| server.for_jobs_in_turn()));
         let start = |slot: usize, number: usize| async move {
             let session = &self.session_of(session, slot, slots);
             let driver = Driver {
                 session,
                 run: open.map(|run| &run.state.id),
+                new_archives: Some(new),
                 ..driver.clone()
             };
             let job = async {
@@ -217,7 +224,7 @@ impl Caller {
                 if let Some(run) = open {
                     run.check_confirmed(names[number]).await?;
                 }
-                run_member(&driver, server, number).await
+                run_member(&driver, &servers[slot], number, &new.places).await
             };
             let outcome = job.await;
             let is_exhausted = outcome
@@ -256,6 +263,9 @@ impl Caller {
         if outcomes.is_step {
             return Ok(());
         }
+        if run.is_some() {
+            recorder::catalogue(session, &request.work, new);
+        }
         for recorder in recorders {
             if let Err(error) = recorder.end(session, outcomes, rules.as_ref()) {
                 outcomes.add(&*session.reporter, "backup", Err(error));
@@ -263,7 +273,12 @@ impl Caller {
         }
         if matches!(request.work, Work::Backup(_)) && !is_resumable(outcomes.exit_code()) {
             let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
-            warn_of_shrinkage(session, &archives.collect::<Vec<_>>(), Baseline::Previous);
+            warn_of_shrinkage_among(
+                session,
+                &archives.collect::<Vec<_>>(),
+                Baseline::Previous,
+                new,
+            );
         }
         let marked = run
             .as_ref()
@@ -308,7 +323,12 @@ fn check(request: &Request) -> Result<()> {
     Err(Error::new(Kind::Usage, message))
 }
 
-async fn run_member(driver: &Driver<'_>, server: &Server, number: usize) -> Result<Outcome> {
+async fn run_member(
+    driver: &Driver<'_>,
+    server: &Server,
+    number: usize,
+    places: &Places,
+) -> Result<Outcome> {
     let work = &driver.request.work;
     match work {
         Work::Backup(all) => {
@@ -324,7 +344,7 @@ async fn run_member(driver: &Driver<'_>, server: &Server, number: usize) -> Resu
             } else {
                 Follow::IfOld
             };
-            let storage = options.storage(driver.session)?;
+            let storage = options.storage_among(driver.session, places)?;
             backup::back_up(driver, server, &options, storage, follow).await
         }
         Work::Clear(all) => clear::clear(driver, server, &all[number], None).await,

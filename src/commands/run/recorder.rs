@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::catalog::{RunEnd, RunMember, RunRecord};
 use crate::commands::access::stored;
-use crate::commands::inventory::entry_at;
+use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::run::outcomes::{Outcomes, is_resumable};
 use crate::commands::run::state::RunState;
@@ -15,16 +15,33 @@ use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::{AccessRules, Selector};
 
+/// Adds the archives of a run to the catalogues of their destinations. The backups are complete without that.
+pub(super) fn catalogue(session: &Session, work: &Work, new: &NewArchives) {
+    let Work::Backup(all) = work else {
+        return;
+    };
+    let session = session.hurried();
+    for options in BTreeMap::from_iter(all.iter().map(|it| (&it.destination, it))).values() {
+        let storage = options.storage_among(&session, &new.places);
+        if let Err(error) = storage.and_then(|it| new.catalogue(&*it)) {
+            session.warn(&format!(
+                "the new archives are not in the catalogue: {error}"
+            ));
+        }
+    }
+}
+
 /// The record of a run at one destination.
 pub(super) struct Recorder<'a> {
     /// Those of any of its collections.
     options: &'a BackupOptions,
     record: RunRecord,
+    new: &'a NewArchives,
 }
 
 impl<'a> Recorder<'a> {
     /// One for each destination of a backup; none for other verbs, and for a pipe.
-    pub fn of(request: &'a Request, run: &RunState) -> Vec<Self> {
+    pub fn of(request: &'a Request, run: &RunState, new: &'a NewArchives) -> Vec<Self> {
         let Work::Backup(all) = &request.work else {
             return Vec::new();
         };
@@ -40,6 +57,7 @@ impl<'a> Recorder<'a> {
             let Recorder { record, .. } = by_place.entry(place).or_insert_with(|| Recorder {
                 options,
                 record: record(),
+                new,
             });
             record.is_partial |= options.is_partial();
             record.collections.push(RunMember {
@@ -101,7 +119,7 @@ impl<'a> Recorder<'a> {
         outcomes: &Outcomes,
         rules: Option<&AccessRules>,
     ) -> Result<()> {
-        let storage = self.options.storage(session)?;
+        let storage = self.options.storage_among(session, &self.new.places)?;
         let archives = outcomes.finished();
         let archives: BTreeMap<&str, &Path> = archives
             .filter_map(|(name, outcome)| Some((name, outcome.archive.as_deref()?)))
@@ -116,7 +134,7 @@ impl<'a> Recorder<'a> {
             let Some(path) = path.filter(|_| member.archive.is_none()) else {
                 continue;
             };
-            match entry_at(&storage, path) {
+            match self.new.entry_at(&storage, path) {
                 Ok(entry) => member.archive = Some(entry.into()),
                 Err(error) if is_resumable(error.kind().exit_code()) => return Err(error),
                 Err(error) => session.warn(&format!(

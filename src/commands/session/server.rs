@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, Kind, Result};
 use crate::journal::Reached;
+use crate::sync::Mutex;
 use crate::weaviate::{Client, Connection, Gate, Replicas, Role, SharedFacts};
 
 /// A server and how to talk to it.
@@ -15,6 +16,8 @@ pub(crate) struct Server {
     pub reached: Option<Reached>,
     pub gate: Option<Gate>,
     pub shared: Arc<SharedFacts>,
+    /// Set if each client takes over the connections of the one before.
+    pub last_client: Option<Arc<Mutex<Option<Arc<Client>>>>>,
 }
 
 impl Server {
@@ -26,6 +29,7 @@ impl Server {
             reached: None,
             gate: None,
             shared: Arc::default(),
+            last_client: None,
         }
     }
 
@@ -37,13 +41,30 @@ impl Server {
         }
     }
 
+    /// The same server, for jobs that run one after another.
+    pub fn for_jobs_in_turn(&self) -> Self {
+        Server {
+            last_client: Some(Arc::default()),
+            ..self.clone()
+        }
+    }
+
     /// A new client for it.
     pub fn client(&self, role: Role) -> Result<Arc<Client>> {
-        Client::new(&self.connection, role)?
-            .sharing(self.shared.clone())
-            .with_gate(self.gate.clone())
-            .with_replicas(&self.replicas)
-            .map(Arc::new)
+        let mut last = self.last_client.as_ref().map(|it| it.lock());
+        let client = Client::after(
+            last.as_ref().and_then(|it| it.as_deref()),
+            &self.connection,
+            role,
+        )?
+        .sharing(self.shared.clone())
+        .with_gate(self.gate.clone())
+        .with_replicas(&self.replicas)
+        .map(Arc::new)?;
+        if let Some(last) = &mut last {
+            **last = Some(client.clone());
+        }
+        Ok(client)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds the last finished job, and warns about changes that others left.
+//! Repeats the result of a finished job, and warns about changes that others left.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +7,14 @@ use serde_json::Value;
 use crate::commands::session::{Outcome, Session};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::{Identity, JobKind};
+use crate::job::JobKind;
 use crate::journal::{Obligation, State};
 
 impl Session {
     /// Warns about collections whose writes are still blocked because a job was killed. A backup may have finished before
     /// the clear that it belongs to was killed.
     pub(super) fn warn_of_blocked_writes(&self) -> Result<()> {
-        for listed in self.state.jobs()? {
+        for listed in self.state.unsettled_jobs()? {
             let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
             let is_left =
                 |state: &State| !listed.is_running && (!state.is_done || is_backup(state));
@@ -38,15 +38,6 @@ impl Session {
             }
         }
         Ok(())
-    }
-
-    /// The last finished job with exactly this identity.
-    pub(in crate::commands) fn last_finished(&self, identity: &Identity) -> Result<Option<State>> {
-        let jobs = self.state.jobs()?.into_iter();
-        let finished = jobs.filter_map(|listed| listed.state.ok());
-        Ok(finished
-            .filter(|state| state.is_done && state.spec.identity == *identity)
-            .last())
     }
 }
 

@@ -126,6 +126,10 @@ impl Storage for Fenced {
         self.changing()?.remove(key)
     }
 
+    fn remove_file(&self, key: &str) -> Result<()> {
+        self.changing()?.remove_file(key)
+    }
+
     fn remove_empty(&self, folder: &str) -> Result<()> {
         self.inner.remove_empty(folder)
     }
@@ -146,12 +150,20 @@ impl Storage for Fenced {
         self.inner.exists(key)
     }
 
+    fn has_file(&self, key: &str) -> Result<bool> {
+        self.inner.has_file(key)
+    }
+
     fn is_folder(&self, key: &str) -> Result<bool> {
         self.inner.is_folder(key)
     }
 
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
         self.inner.list(folder)
+    }
+
+    fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
+        self.inner.list_starting(start)
     }
 
     fn can_rename(&self) -> bool {

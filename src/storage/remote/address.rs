@@ -11,6 +11,7 @@ use std::time::Duration;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::list::PaginatedListStore;
 use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 
 use super::meaning;
@@ -46,12 +47,17 @@ pub(super) struct Features {
     pub checksums: bool,
 }
 
+/// A store that also lists the keys with any start.
+pub(super) trait Bucket: ObjectStore + PaginatedListStore {}
+
+impl<T: ObjectStore + PaginatedListStore> Bucket for T {}
+
 impl Address {
     /// Creates a client for the bucket. Sends no request.
-    pub(super) fn connect(&self, features: Features) -> Result<Arc<dyn ObjectStore>> {
+    pub(super) fn connect(&self, features: Features) -> Result<Arc<dyn Bucket>> {
         // The client of the crate uses the installed provider. Installing it twice changes nothing.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let store: object_store::Result<Arc<dyn ObjectStore>> = match self.service {
+        let store: object_store::Result<Arc<dyn Bucket>> = match self.service {
             Service::S3 => {
                 let builder = self.amazon(features)?;
                 builder.build().map(|store| Arc::new(store) as _)

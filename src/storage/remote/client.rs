@@ -1,10 +1,11 @@
 //! The client of a bucket. It does without what a store with the API of S3 turns out to lack.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use object_store::{Error as Cause, ObjectStore};
 
-use super::address::{Address, Features};
+use super::address::{Address, Bucket, Features};
 use super::meaning::{self, Action};
 use super::reply::{Reply, Trouble};
 use super::service::Service;
@@ -13,7 +14,8 @@ use crate::sync::Mutex;
 
 pub(super) struct Client {
     pub address: Address,
-    current: Mutex<(Arc<dyn ObjectStore>, Features)>,
+    current: Mutex<(Arc<dyn Bucket>, Features)>,
+    pub created: Instant,
 }
 
 impl Client {
@@ -26,7 +28,12 @@ impl Client {
         Ok(Client {
             current: Mutex::new((address.connect(features)?, features)),
             address: address.clone(),
+            created: Instant::now(),
         })
+    }
+
+    pub fn bucket(&self) -> Arc<dyn Bucket> {
+        self.current.lock().0.clone()
     }
 
     /// Sends a request, and again at once if the store lacks a feature that it used. `doing` begins the message of an error.

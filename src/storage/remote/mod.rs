@@ -23,13 +23,15 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use jiff::Timestamp;
+use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
 use object_store::{
-    GetOptions, GetResult, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload,
+    GetOptions, GetResult, ListResult, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload,
 };
 
 use self::address::Address;
@@ -50,6 +52,9 @@ const WINDOW: u64 = 4 << 20;
 
 /// An object that this process has put is looked for again this many times before it counts as gone.
 const LOOKS: u32 = 3;
+
+/// How long new jobs take over a client. A new one reads credentials again that were renewed in their file.
+const SHARED_FOR: Duration = Duration::from_mins(5);
 
 /// What a killed run leaves under this name is removed by the next one.
 const PROBE: &str = ".elysiactl-probe";
@@ -77,6 +82,16 @@ impl Remote {
             has_conditions: Arc::default(),
             is_impatient: false,
             kept: Arc::default(),
+        })
+    }
+
+    /// The same connections for another job; `None` if it should open its own.
+    pub fn for_next_job(&self, policy: &Policy) -> Option<Self> {
+        (self.client.created.elapsed() < SHARED_FOR).then(|| Remote {
+            requests: self.requests.with_policy(policy.clone()),
+            written: Arc::default(),
+            kept: Arc::default(),
+            ..self.clone()
         })
     }
 
@@ -194,7 +209,7 @@ impl Remote {
         }
         let probe = |key: &str| {
             let are_honoured = self.ask(Action::Write, key, conditions::are_honoured)?;
-            self.remove(key).map(|()| are_honoured)
+            self.remove_file(key).map(|()| are_honoured)
         };
         // Another run may remove the common probe at any moment, which makes a store look careless.
         let own = format!("{PROBE}-{}", uuid::Uuid::new_v4().simple());
@@ -202,6 +217,25 @@ impl Remote {
         *self.has_conditions.lock() = Some(are_honoured);
         Ok(are_honoured)
     }
+}
+
+/// The names in a listing of `folder`, sorted, with their lengths.
+fn entries(pages: &[ListResult], folder: &Path) -> Vec<(String, u64)> {
+    let name = |path: &Path| path.filename().unwrap_or_default().to_owned();
+    // Some tools mark a folder with an empty object whose key ends in a slash.
+    let objects = pages
+        .iter()
+        .flat_map(|it| &it.objects)
+        .filter(|it| it.location != *folder);
+    let objects = objects.map(|object| (name(&object.location), object.size));
+    let folders = pages
+        .iter()
+        .flat_map(|it| &it.common_prefixes)
+        .map(|path| (name(path), 0));
+    let mut found: Vec<(String, u64)> = objects.chain(folders).collect();
+    found.sort();
+    found.dedup();
+    found
 }
 
 /// Asks about an object. A refusal of HEAD has no body, so a GET finds out the reason.
@@ -325,7 +359,11 @@ impl Storage for Remote {
     }
 
     fn exists(&self, key: &str) -> Result<bool> {
-        Ok(found(self.about(key))?.is_some() || self.is_folder(key)?)
+        Ok(self.has_file(key)? || self.is_folder(key)?)
+    }
+
+    fn has_file(&self, key: &str) -> Result<bool> {
+        Ok(found(self.about(key))?.is_some())
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
@@ -342,14 +380,30 @@ impl Storage for Remote {
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
         self.ask(Action::List, folder, |store, location| async move {
             let listed = store.list_with_delimiter(Some(&location)).await?;
-            let name = |path: &Path| path.filename().unwrap_or_default().to_owned();
-            // Some tools mark a folder with an empty object whose key ends in a slash.
-            let objects = listed.objects.iter().filter(|it| it.location != location);
-            let objects = objects.map(|object| (name(&object.location), object.size));
-            let folders = listed.common_prefixes.iter().map(|path| (name(path), 0));
-            let mut found: Vec<(String, u64)> = objects.chain(folders).collect();
-            found.sort();
-            Ok(found)
+            Ok(entries(&[listed], &location))
+        })
+    }
+
+    fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
+        let (client, start) = (self.client.clone(), self.location(start)?.to_string());
+        self.ask(Action::List, "", move |_, location| {
+            let (bucket, start) = (client.bucket(), start.clone());
+            async move {
+                let (mut pages, mut page_token) = (Vec::new(), None);
+                loop {
+                    let options = PaginatedListOptions {
+                        delimiter: Some("/".into()),
+                        page_token,
+                        ..PaginatedListOptions::default()
+                    };
+                    let page = bucket.list_paginated(Some(&start), options).await?;
+                    pages.push(page.result);
+                    page_token = page.page_token.filter(|it| !it.is_empty());
+                    if page_token.is_none() {
+                        return Ok(entries(&pages, &location));
+                    }
+                }
+            }
         })
     }
 
@@ -374,6 +428,13 @@ impl Storage for Remote {
         let service = self.client.address.service;
         self.ask(Action::Remove, key, move |store, location| {
             removal::remove(store, location, service)
+        })
+    }
+
+    fn remove_file(&self, key: &str) -> Result<()> {
+        self.written.lock().remove(&hash(key));
+        self.ask(Action::Remove, key, |store, location| async move {
+            removal::gone(store.delete(&location).await)
         })
     }
 

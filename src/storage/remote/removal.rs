@@ -33,7 +33,7 @@ pub(super) async fn remove(
 }
 
 /// Another run may have been faster. A directory that stays holds nothing of what was to be removed.
-fn gone<T>(outcome: Result<T>) -> Result<()> {
+pub(super) fn gone<T>(outcome: Result<T>) -> Result<()> {
     let is_directory = |it: Reply| it.trouble() == Trouble::Directory;
     match outcome {
         Ok(_) | Err(Cause::NotFound { .. }) => Ok(()),

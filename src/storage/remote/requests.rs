@@ -50,6 +50,15 @@ impl Requests {
         })
     }
 
+    /// Requests on the same thread, for another job.
+    pub fn with_policy(&self, policy: Policy) -> Self {
+        Requests {
+            thread: self.thread.clone(),
+            policy,
+            given_up: CancellationToken::new(),
+        }
+    }
+
     /// Sends a request and waits for its result; transient errors are retried.
     pub fn run<T, F>(
         &self,

@@ -90,13 +90,33 @@ impl Client {
     /// Version and limits. This is the first call of a run, so it also distinguishes an unreachable server from a
     /// refusal.
     pub async fn meta(&self) -> Result<Meta> {
+        if let Some(meta) = self.known_meta() {
+            return Ok(meta);
+        }
         let reply = self.get("meta").await?;
         if reply.status == StatusCode::NOT_FOUND {
             return Err(self.no_weaviate(&reply));
         }
         let meta: Meta = self.parse("return its version", &reply)?;
         *self.version.lock() = meta.version.as_str().into();
+        self.answers.meta.get_or_init(|| reply.body.clone());
         Ok(meta)
+    }
+
+    /// What [`Client::meta`] has told an earlier client, if that still holds.
+    fn known_meta(&self) -> Option<Meta> {
+        let is_doubted = self
+            .answers
+            .are_doubted
+            .load(std::sync::atomic::Ordering::Relaxed);
+        let body = self
+            .answers
+            .meta
+            .get()
+            .filter(|_| self.is_successor && !is_doubted)?;
+        let meta: Meta = serde_json::from_slice(body).ok()?;
+        *self.version.lock() = meta.version.as_str().into();
+        Some(meta)
     }
 
     /// True if the server reports that it is ready.
@@ -133,6 +153,12 @@ impl Client {
             .server_time
             .and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
         Ok(since.map(|since| since.as_millis() as i64))
+    }
+
+    /// Like [`Client::server_time`], as the last reply over REST has shown it.
+    pub(crate) fn time_of_last_reply(&self) -> Option<i64> {
+        let time = (*self.last_reply.lock())?;
+        Some(time.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as i64)
     }
 
     /// The definition of a collection. The server resolves aliases, so an alias is reported as such.

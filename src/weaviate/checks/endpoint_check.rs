@@ -67,7 +67,7 @@ impl Client {
         });
         match reach.await {
             Ok((grpc, Shown::Objects)) => {
-                self.grpc.get_or_init(|| grpc);
+                self.grpc.get_or_init(|| grpc.into());
                 self.is_confirmed.store(true, Ordering::Relaxed);
             }
             _ => *self.next_grpc_attempt.lock() = Some(attempt.after(began.elapsed())),

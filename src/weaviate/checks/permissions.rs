@@ -1,6 +1,8 @@
 //! Checks the permissions of a key. A server with roles silently omits from its lists what the key may not read. A
 //! request for a single name is refused, whether the thing exists or not.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use reqwest::StatusCode;
 use serde::Deserialize;
 
@@ -41,7 +43,13 @@ impl Client {
 
     /// True if the key may read every alias of the collection, as far as the server reports its permissions.
     pub async fn sees_aliases(&self, name: &CollectionName) -> Result<bool> {
+        let known = &self.answers;
+        if self.is_successor && known.has_no_roles.load(Relaxed) && !known.are_doubted.load(Relaxed)
+        {
+            return Ok(true);
+        }
         let rights = self.rights().await?;
+        known.has_no_roles.store(rights.is_empty(), Relaxed);
         Ok(rights.is_empty() || rights.iter().any(|right| right.reads_aliases_of(name)))
     }
 

@@ -71,6 +71,7 @@ impl Client {
         erased(async move {
             if error.is_transient() {
                 self.is_known_ready.store(false, Ordering::Relaxed);
+                self.answers.are_doubted.store(true, Ordering::Relaxed);
                 return error;
             }
             if error.reaction() != Reaction::Permanent {

@@ -27,7 +27,7 @@ use crate::weaviate::replicas::state::ReplicatedCollections;
 
 pub(in crate::weaviate) mod learnt;
 
-use learnt::{CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
+use learnt::{Answers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +76,12 @@ pub struct Client {
     /// The proxy that is used, for display.
     pub(super) proxy: Option<String>,
     pub(in crate::weaviate) key: Arc<RenewableKey>,
-    pub(in crate::weaviate) grpc: OnceLock<Grpc>,
+    pub(in crate::weaviate) grpc: OnceLock<Arc<Grpc>>,
+    /// The connection that an earlier client has used. This one must confirm it again.
+    earlier_grpc: Option<Arc<Grpc>>,
+    pub(in crate::weaviate) answers: Arc<Answers>,
+    /// True if it has taken over from an earlier client.
+    pub(in crate::weaviate) is_successor: bool,
     /// True after the first attempt to connect to gRPC, whatever its result.
     is_grpc_tried: AtomicBool,
     pub(in crate::weaviate) next_grpc_attempt: Mutex<Option<NextGrpcAttempt>>,
@@ -95,6 +100,8 @@ pub struct Client {
     pub(in crate::weaviate) version: Mutex<Release>,
     /// The server's time in its first reply.
     first_reply: OnceLock<SystemTime>,
+    /// The server's time in its last reply.
+    pub(in crate::weaviate) last_reply: Mutex<Option<SystemTime>>,
     created: Instant,
     /// True after an answer that only a near server gives so quickly.
     is_near: AtomicBool,
@@ -124,13 +131,38 @@ fn longest_reply(path: &str) -> usize {
 impl Client {
     /// Creates a client for this connection without sending anything.
     pub fn new(connection: &Connection, role: Role) -> Result<Self> {
+        Client::after(None, connection, role)
+    }
+
+    /// A client that takes over the connections of an `earlier` one with the same settings, and what that knows about the
+    /// server. It knows nothing about any collection.
+    pub(crate) fn after(
+        earlier: Option<&Client>,
+        connection: &Connection,
+        role: Role,
+    ) -> Result<Self> {
+        let is_sound = |it: &&Client| {
+            it.is_known_ready.load(Ordering::Relaxed)
+                && !it.answers.are_doubted.load(Ordering::Relaxed)
+        };
+        let earlier = earlier.filter(is_sound);
+        let (reads, writes) = match earlier {
+            Some(it) => (it.reads.lock().clone(), it.writes.clone()),
+            None => (connection.http()?, connection.http()?),
+        };
         Ok(Client {
             base: connection.base()?,
             role,
-            reads: Mutex::new(connection.http()?),
-            writes: connection.http()?,
+            reads: Mutex::new(reads),
+            writes,
+            earlier_grpc: earlier
+                .filter(|it| it.has_grpc())
+                .and_then(|it| it.grpc.get().cloned()),
+            answers: earlier.map(|it| it.answers.clone()).unwrap_or_default(),
+            is_successor: earlier.is_some(),
+            last_reply: Mutex::default(),
             proxy: Proxy::on_the_way_to(&connection.url)?.map(|proxy| proxy.name()),
-            key: RenewableKey::of(connection),
+            key: earlier.map_or_else(|| RenewableKey::of(connection), |it| it.key.clone()),
             grpc: OnceLock::new(),
             is_grpc_tried: AtomicBool::new(false),
             next_grpc_attempt: Mutex::default(),
@@ -143,11 +175,11 @@ impl Client {
             version: Mutex::default(),
             first_reply: OnceLock::new(),
             created: Instant::now(),
-            is_near: AtomicBool::new(false),
+            is_near: AtomicBool::new(earlier.is_some_and(|it| !it.is_far())),
             shared: Arc::default(),
             is_confirmed: AtomicBool::new(false),
-            is_met: AtomicBool::new(false),
-            is_known_ready: AtomicBool::new(false),
+            is_met: AtomicBool::new(earlier.is_some()),
+            is_known_ready: AtomicBool::new(earlier.is_some()),
             usual_reply: AtomicUsize::new(0),
             usual_object: AtomicUsize::new(0),
             connection: connection.clone(),
@@ -218,7 +250,8 @@ impl Client {
             replicated: self.replicated.clone(),
             gate: self.gate.clone(),
             shared: self.shared.clone(),
-            ..Client::new(&connection, self.role)?.with_replicas(&self.replicas)?
+            ..Client::after(self.is_successor.then_some(self), &connection, self.role)?
+                .with_replicas(&self.replicas)?
         })
     }
 
@@ -290,6 +323,10 @@ impl Client {
             }
             _ => return Ok(()),
         };
+        if let Some(grpc) = &self.earlier_grpc {
+            self.grpc.get_or_init(|| grpc.clone());
+            return Ok(());
+        }
         let grpc = Grpc::new(&self.connection, address, limit)?;
         let (began, mut checked) = (Instant::now(), self.check_grpc(&grpc).await);
         // With `Auto` the caller does not retry. A port that stays silent is waited for only once.
@@ -308,7 +345,7 @@ impl Client {
             may_return.then(|| NextGrpcAttempt::new(limit).after(began.elapsed()));
         checked?;
         // If another caller was faster, its client is equivalent.
-        let _ = self.grpc.set(grpc);
+        let _ = self.grpc.set(Arc::new(grpc));
         Ok(())
     }
 
@@ -361,6 +398,7 @@ impl Client {
         self.grpc
             .get()
             .filter(|_| self.is_confirmed.load(Ordering::Relaxed))
+            .map(Arc::as_ref)
     }
 
     pub(in crate::weaviate) async fn get(&self, path: &str) -> Result<Reply> {
@@ -462,6 +500,7 @@ impl Client {
         let server_time = text(header::DATE).and_then(parse_http_date);
         let retry_after =
             text(header::RETRY_AFTER).and_then(|asked| parse_retry_after(asked, server_time));
+        *self.last_reply.lock() = server_time;
         if let Some(time) = server_time {
             self.first_reply.get_or_init(|| time);
         }

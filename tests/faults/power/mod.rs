@@ -5,6 +5,7 @@
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 
 mod campaign;
+mod counts;
 mod disk;
 mod findings;
 mod recording;

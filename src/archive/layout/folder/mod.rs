@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use manifest::{Head, metadata, parts_bytes, read_end, read_head, write_end};
 use part_format::PartFormat;
-use parts::{Parts, check_written, frames, put_empty, remove_unlisted};
+use parts::{Parts, check_written, frames, listed, put_empty, remove_unlisted};
 
 use super::sealed_units::{Decode, SealedUnits};
 use super::{End, Found, Layout, Location, Sealed, UnitWriter};
@@ -77,11 +77,23 @@ impl Layout for Folder {
     fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
         let (format, folder) = (&*self.0, self.0.folder());
         let mut frames = frames(at, end.receipts, format);
-        check_written(at, folder, &frames)?;
+        let found = listed(at, folder)?;
+        // Usually one listing shows that nothing is missing and nothing is left over.
+        let is_exact = found.len() == frames.len()
+            && frames
+                .iter()
+                .all(|it| found.get(&it.path) == Some(&it.length));
+        if !is_exact {
+            check_written(at, folder, &frames)?;
+        }
         if frames.is_empty() && header.contents == Contents::Full {
             frames.push(put_empty(at, header, format)?);
         }
-        remove_unlisted(at, folder, &frames)?;
+        if is_exact {
+            at.storage.sync_folder(&at.within(folder))?;
+        } else {
+            remove_unlisted(at, folder, &frames)?;
+        }
         let trailer = Trailer::new(end.receipts, frames, end.ending, end.has_digest);
         write_end(at, header, &trailer)
     }

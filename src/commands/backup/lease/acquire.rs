@@ -16,6 +16,7 @@ use crate::commands::backup::{Session, complete_if_killed};
 use crate::commands::inventory::listing::in_parallel;
 use crate::commands::session::notes::ARCHIVE;
 use crate::error::{Error, Kind, Result};
+use crate::job::JobId;
 use crate::journal::Listed;
 use crate::model::CollectionName;
 use crate::storage::{Staging, Storage};
@@ -51,32 +52,28 @@ enum Watched {
 impl LeaseRequest<'_> {
     /// Returns when no other run is active and dead runs are cleaned up; [`Kind::Locked`] if another run is active.
     pub async fn clear(&self) -> Result<()> {
-        let unfinished = self.unfinished()?;
-        let leases = self.leases()?;
-        self.pass_all(None).await?;
-        let jobs = self.session.state.jobs()?;
-        self.name_strays(&unfinished, &leases, &jobs)
+        let archives = self.maybe_unfinished()?;
+        let hidden = self.hidden_names()?;
+        let leases = self.leases(&hidden)?;
+        for (key, note) in &leases {
+            self.pass(key, note.clone(), None).await?;
+        }
+        self.name_strays(archives, &hidden, &leases)
     }
 
     /// Returns true if a cluster with another label has a lease, too.
     pub(super) async fn pass_all(&self, own: Option<&Note>) -> Result<bool> {
-        let (jobs, mut has_neighbour) = (self.session.state.jobs()?, false);
-        for (key, note) in self.leases()? {
+        let mut has_neighbour = false;
+        for (key, note) in self.leases(&self.hidden_names()?)? {
             has_neighbour |= note.is_foreign_to(self.label);
-            self.pass(&key, note, &jobs, own).await?;
+            self.pass(&key, note, own).await?;
         }
         Ok(has_neighbour)
     }
 
-    async fn pass(
-        &self,
-        key: &str,
-        mut note: Note,
-        jobs: &[Listed],
-        own: Option<&Note>,
-    ) -> Result<()> {
+    async fn pass(&self, key: &str, mut note: Note, own: Option<&Note>) -> Result<()> {
         loop {
-            match self.judge(key, &note, jobs, own)? {
+            match self.judge(key, &note, own)? {
                 Verdict::Free => return Ok(()),
                 Verdict::AtWork => return Err(self.held(&note)),
                 Verdict::Unsure if own.is_none() => self.say_watched(&note),
@@ -84,7 +81,7 @@ impl LeaseRequest<'_> {
             }
             match self.watch(key, &note).await? {
                 Watched::Gone => return Ok(()),
-                Watched::Silent => return self.sweep(key, &note, jobs),
+                Watched::Silent => return self.sweep(key, &note),
                 Watched::Changed(next) if own.is_none() && next.is_at_work => {
                     return Err(self.held(&next));
                 }
@@ -93,17 +90,11 @@ impl LeaseRequest<'_> {
         }
     }
 
-    pub(super) fn judge(
-        &self,
-        key: &str,
-        note: &Note,
-        jobs: &[Listed],
-        own: Option<&Note>,
-    ) -> Result<Verdict> {
+    pub(super) fn judge(&self, key: &str, note: &Note, own: Option<&Note>) -> Result<Verdict> {
         if note.is_foreign_to(self.label) {
             return Ok(Verdict::Free);
         }
-        if let Some(job) = jobs.iter().find(|job| job.id.as_str() == note.job) {
+        if let Some(job) = self.job_of(note) {
             // The job ended between its last step and the removal of its lease.
             if let Some(state) = job.state.as_ref().ok().filter(|state| state.is_done) {
                 complete_if_killed(self.session, self.storage, state);
@@ -112,7 +103,7 @@ impl LeaseRequest<'_> {
             return Ok(Verdict::Free);
         }
         if note.is_dead(now()) {
-            self.sweep(key, note, jobs)?;
+            self.sweep(key, note)?;
             return Ok(Verdict::Free);
         }
         let silence = SignedDuration::try_from(self.session.silence).unwrap_or(SignedDuration::MAX);
@@ -156,12 +147,27 @@ impl LeaseRequest<'_> {
         }
     }
 
-    fn leases(&self) -> Result<Vec<(String, Note)>> {
+    /// The job of a lease, if it is in this state directory.
+    pub(super) fn job_of(&self, note: &Note) -> Option<Listed> {
+        self.session.state.job(&JobId::parse(&note.job).ok()?)
+    }
+
+    /// The hidden files of the collection and of its archives, and those of collections with longer names. Sorted.
+    fn hidden_names(&self) -> Result<Vec<String>> {
+        let start = format!(".{}", short_name(self.collection.as_str()));
+        Ok(self
+            .storage
+            .list_starting(&start)?
+            .into_iter()
+            .map(|it| it.0)
+            .collect())
+    }
+
+    fn leases(&self, hidden: &[String]) -> Result<Vec<(String, Note)>> {
         let start = format!(".{}.", short_name(self.collection.as_str()));
         let mut found = Vec::new();
-        let listed = self.storage.list("")?;
-        let keys = listed.iter().map(|(key, _)| key);
-        let keys: Vec<&String> = keys
+        let keys: Vec<&String> = hidden
+            .iter()
             .filter(|key| key.starts_with(&start) && key.ends_with(".lease"))
             .collect();
         // An append-only destination lists the leases of all backups since the last prune.
@@ -183,10 +189,10 @@ impl LeaseRequest<'_> {
     }
 
     /// Deletes the archive first: after a crash in between, the lease still leads to it.
-    fn sweep(&self, key: &str, note: &Note, jobs: &[Listed]) -> Result<()> {
+    fn sweep(&self, key: &str, note: &Note) -> Result<()> {
         let archive = note.archive.as_deref();
         if let Some(name) = archive.filter(|name| self.is_unfinished(name, note)) {
-            if is_owned(jobs, archive) {
+            if is_owned(&self.session.state.unsettled_jobs()?, archive) {
                 return Ok(());
             }
             let (storage, staging) = (&**self.storage, Staging::of(&**self.storage, name));

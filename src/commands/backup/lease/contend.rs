@@ -71,10 +71,10 @@ impl LeaseRequest<'_> {
         let Some(note) = read(&**self.storage, &key)?.and_then(|text| Note::parse(&text)) else {
             return Ok(false);
         };
-        let jobs = self.session.state.jobs()?;
-        match self.judge(&key, &note, &jobs, None)? {
+
+        match self.judge(&key, &note, None)? {
             Verdict::Free => {
-                let is_known = jobs.iter().any(|job| job.id.as_str() == note.job);
+                let is_known = self.job_of(&note).is_some();
                 Ok((is_known || note.is_foreign_to(self.label))
                     && note.is_at_work
                     && !note.is_dead(now()))

@@ -108,7 +108,7 @@ impl Lease {
                 Admission::Beside => lease.first_number = fastrand::u32(1_000..10_000),
                 Admission::Alone => {}
             });
-        match claimed.and_then(|()| lease.stored.change(|note| note.is_claiming = false)) {
+        match claimed.and_then(|()| lease.stored.end_claim()) {
             Ok(()) => Ok(lease),
             Err(error) => {
                 lease.end(true)?;
@@ -137,7 +137,7 @@ impl Lease {
     pub(super) fn end(mut self, is_done: bool) -> Result<()> {
         self.heart = None;
         let ended = match is_done {
-            true => self.stored.storage.remove(&self.stored.key),
+            true => self.stored.storage.remove_file(&self.stored.key),
             false if self.is_lost() => Ok(()),
             false => self.stored.change(|note| note.is_at_work = false),
         };
@@ -161,9 +161,18 @@ impl StoredNote {
         self.put(&mut note)
     }
 
+    /// Rivals of a writer yield without reading this, so there it is written with the next change.
+    fn end_claim(&self) -> Result<()> {
+        if self.writer.get().is_none() {
+            return self.change(|note| note.is_claiming = false);
+        }
+        self.note().is_claiming = false;
+        Ok(())
+    }
+
     fn is_lost(&self) -> Result<bool> {
         let is_writer = self.writer.get().map_or(Ok(true), Writer::is_named);
-        Ok(!is_writer? || !self.storage.exists(&self.key)?)
+        Ok(!is_writer? || !self.storage.has_file(&self.key)?)
     }
 
     fn put(&self, note: &mut Note) -> Result<()> {

@@ -11,26 +11,43 @@ use crate::catalog;
 use crate::commands::backup::lease::acquire::{LeaseRequest, is_owned};
 use crate::commands::inventory::listing::in_parallel;
 use crate::error::Result;
-use crate::journal::Listed;
-use crate::storage::{self, Staging};
+use crate::storage::Staging;
 
 impl LeaseRequest<'_> {
-    /// The names of the collection's unfinished archives.
-    pub(super) fn unfinished(&self) -> Result<Vec<String>> {
+    /// The names of the collection's archives that may be unfinished, by their names alone.
+    pub(super) fn maybe_unfinished(&self) -> Result<Vec<String>> {
         let storage = &**self.storage;
         // There, archives that wait for a prune look the same.
         if storage.is_append_only() {
             return Ok(Vec::new());
         }
-        // An archive in the catalogue was finished once. There may be thousands, and each would take a request.
-        let finished: BTreeSet<String> = catalog::cached(storage)?
-            .into_iter()
-            .map(|entry| entry.file)
-            .collect();
-        let mut names = storage::maybe_unfinished(storage)?;
-        names.retain(|name| {
-            is_archive_of(name, self.collection.as_str()) && !finished.contains(name)
-        });
+        let (dot, ending) = if storage.can_rename() {
+            (".", ".partial")
+        } else {
+            ("", "")
+        };
+        let collection = self.collection.as_str();
+        let entries = storage.list_starting(&format!("{dot}{}_", short_name(collection)))?;
+        let names = entries
+            .iter()
+            .filter_map(|it| it.0.strip_prefix(dot)?.strip_suffix(ending));
+        Ok(names
+            .filter(|it| is_archive_of(it, collection))
+            .map(str::to_owned)
+            .collect())
+    }
+
+    /// Those of them that are.
+    fn unfinished(&self, mut names: Vec<String>, hidden: &[String]) -> Result<Vec<String>> {
+        let storage = &**self.storage;
+        // An archive with a report, or in the catalogue, was finished once. Each would take a request.
+        let is_there = |report: &String| hidden.binary_search(report).is_ok();
+        names.retain(|name| !Staging::of(storage, name).reports().iter().any(is_there));
+        if !names.is_empty() {
+            let finished =
+                BTreeSet::from_iter(catalog::cached(storage)?.into_iter().map(|it| it.file));
+            names.retain(|name| !finished.contains(name));
+        }
         let names: Vec<&String> = names.iter().collect();
         let look = |name: &String| Staging::of(storage, name).is_unfinished();
         let mut unfinished = Vec::new();
@@ -42,20 +59,23 @@ impl LeaseRequest<'_> {
         Ok(unfinished)
     }
 
-    /// Warns about the `unfinished` archives, listed before the `leases` were read, that belong to no known run.
+    /// Warns about those `archives`, listed before the `leases` were read, that are unfinished and belong to no known run.
     pub(super) fn name_strays(
         &self,
-        unfinished: &[String],
+        archives: Vec<String>,
+        hidden: &[String],
         leases: &[(String, Note)],
-        jobs: &[Listed],
     ) -> Result<()> {
-        for name in unfinished {
+        for name in &self.unfinished(archives, hidden)? {
             let staging = Staging::of(&**self.storage, name);
             let has_lease = leases
                 .iter()
                 .any(|(_, note)| note.archive.as_ref() == Some(name));
             // Its run may have ended in the meantime, or its archive was deleted after the run died.
-            if has_lease || is_owned(jobs, Some(name)) || !staging.is_unfinished()? {
+            if has_lease
+                || is_owned(&self.session.state.unsettled_jobs()?, Some(name))
+                || !staging.is_unfinished()?
+            {
                 continue;
             }
             self.session.warn(&format!(

@@ -44,7 +44,7 @@ impl Writer {
     /// Removes the object, unless it names another job.
     pub fn resign(&self) -> Result<()> {
         match self.is_named()? {
-            true => self.storage.remove(&self.key),
+            true => self.storage.remove_file(&self.key),
             false => Ok(()),
         }
     }

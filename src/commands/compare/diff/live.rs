@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::end::{End, Seen};
+use super::end::{End, Inspected, Seen};
 use super::late::{LATE, Lacking, SLOWEST_WRITE};
 use super::merge::{Computed, Judge, Judgement};
 use super::surplus::Surplus;
@@ -101,10 +101,14 @@ pub(crate) async fn verify_backup(
     since: &SinceBackup,
     folder: &Arc<JobFolder>,
     must_be_still: bool,
+    source: Option<Inspected>,
 ) -> Result<Comparison> {
     let name = archive.header().collection.clone();
     let one = Seen::of_archive(archive);
-    let mut two = Seen::of_collection(session, client, &name).await?;
+    let mut two = match source {
+        Some(source) => Seen::of_inspected(source),
+        None => Seen::of_collection(session, client, &name).await?,
+    };
     // A clear that follows may still block writes.
     two.definition = blocked_writes::before(folder, two.definition)?;
     if let Some(presence) = &since.presence {

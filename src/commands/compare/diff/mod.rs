@@ -37,6 +37,7 @@ use crate::weaviate::Replicas;
 
 pub(crate) use copied::{CopiedPart, verify_copy};
 pub use end::End;
+pub(crate) use end::Inspected;
 pub(crate) use late::{LATE, Lacking, SLOWEST_WRITE};
 pub(crate) use live::verify_cluster;
 pub use live::verify_live;

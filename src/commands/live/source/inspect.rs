@@ -77,9 +77,15 @@ impl SourceState {
         let name = reads.collection;
         let incarnation = lookup::incarnation(session, client, name, &found.definition).await?;
         // Before the tenants and the counts, so that these include every older object.
-        let server_time = policy
-            .run("read the server's time", || client.server_time())
-            .await?;
+        let server_time = match client.time_of_last_reply() {
+            // They were listed just now.
+            Some(time) if !incarnation.shards.is_empty() => Some(time),
+            _ => {
+                policy
+                    .run("read the server's time", || client.server_time())
+                    .await?
+            }
+        };
         let (mut tenants, is_resumed) = (Vec::new(), at_start.is_some());
         if found.definition.has_tenants()? {
             lookup::check_sees_all_tenants(session, client, name, reads.tenants).await?;

@@ -4,12 +4,23 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+
 /// What the clients of one command share about their server.
 #[derive(Default)]
 pub(crate) struct SharedFacts {
     /// When the first of them was created.
     pub(in crate::weaviate) began: OnceLock<Instant>,
     pub(in crate::weaviate) may_be_cluster: OnceLock<bool>,
+}
+
+/// What the next client need not ask again, unless a request has failed: the server may have been restarted.
+#[derive(Default)]
+pub(in crate::weaviate) struct Answers {
+    /// The reply about its version and its limits.
+    pub meta: OnceLock<Bytes>,
+    pub has_no_roles: AtomicBool,
+    pub are_doubted: AtomicBool,
 }
 
 /// The known state of the methods of counting.

@@ -7,12 +7,50 @@ use crate::commands::compare::diff::end::{Holds, Live, Seen};
 use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::Marks;
 use crate::commands::live::identity::spread_witnesses;
-use crate::commands::live::lookup;
+use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::model::{CollectionName, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{Client, TenantState, TenantStatus};
+
+/// A collection without tenants and replicas that a job has just inspected.
+pub(crate) struct Inspected {
+    pub handle: Handle,
+    pub found: LiveCollection,
+    pub marks: Marks,
+    pub count: u64,
+}
+
+impl Seen {
+    /// For a comparison of the objects alone.
+    pub fn of_inspected(source: Inspected) -> Self {
+        let (client, name) = (source.handle.client.clone(), source.handle.name.clone());
+        Seen {
+            title: format!("`{name}` at {}", client.address()),
+            definition: source.found.definition,
+            version: source.found.version,
+            tenants: Some(Default::default()),
+            hides_tenants: false,
+            aliases: None,
+            total: Some(source.count),
+            only: Selection::default(),
+            holds: Holds::Live(Box::new(Live {
+                client,
+                name,
+                marks: source.marks,
+                tenants: vec![Tenant::NONE],
+                inactive: Vec::new(),
+                to_activate: None,
+                presence: None,
+                tenant_for_all: None,
+                handle: source.handle,
+                counted: OnceLock::new(),
+                known_count: Some(source.count),
+            })),
+        }
+    }
+}
 
 pub(super) async fn look_live(
     session: &Session,
@@ -72,6 +110,7 @@ pub(super) async fn look_live(
             tenant_for_all: None,
             handle,
             counted: OnceLock::new(),
+            known_count: None,
         })),
     })
 }

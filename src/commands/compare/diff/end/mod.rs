@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
+pub(crate) use look::Inspected;
 use look::{look_archived, look_live};
 use ranges::{Span, even_ranges, ranges_of, spans_in_order};
 
@@ -99,6 +100,8 @@ struct Live {
     handle: Handle,
     /// Active tenants with their number of objects before the comparison.
     counted: OnceLock<Vec<(Tenant, u64)>>,
+    /// The number of objects, if a job has just counted them.
+    known_count: Option<u64>,
 }
 
 impl Seen {
@@ -408,6 +411,9 @@ impl Live {
             return policy
                 .run("count objects", || presence.counted(active))
                 .await;
+        }
+        if let Some(count) = self.known_count {
+            return Ok(vec![(Tenant::NONE, count)]);
         }
         let count = || self.client.counts_of(&self.name, active);
         let counts = policy.run("count objects", count).await?;

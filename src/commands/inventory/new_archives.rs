@@ -1,0 +1,56 @@
+//! The archives that the backups of one command have made, and their destinations.
+//!
+//! The command opens none of them again for its own records, and writes each catalogue once.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::archive::Archive;
+use crate::catalog::{self, Entry};
+use crate::commands::inventory::archived::{entry, entry_at};
+use crate::error::Result;
+use crate::storage::{MANIFEST, Places, Storage};
+use crate::sync::Mutex;
+
+#[derive(Default)]
+pub(crate) struct NewArchives {
+    pub places: Places,
+    /// By their paths. Only those that a catalogue can describe.
+    entries: Mutex<BTreeMap<PathBuf, Entry>>,
+}
+
+impl NewArchives {
+    pub fn add(&self, archive: &Archive) {
+        if archive.envelope().is_none() {
+            self.entries.lock().insert(archive.path(), entry(archive));
+        }
+    }
+
+    pub fn known(&self, path: &Path) -> Option<Entry> {
+        self.entries.lock().get(path).cloned()
+    }
+
+    /// The entry of an archive in the root of `storage`; an error if it is gone.
+    pub fn entry_at(&self, storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
+        match self.known(path).filter(|_| !storage.can_rename()) {
+            Some(entry) if storage.has_file(&format!("{}/{MANIFEST}", entry.file))? => Ok(entry),
+            _ => entry_at(storage, path),
+        }
+    }
+
+    /// Adds those at a destination to its catalogue.
+    pub fn catalogue(&self, storage: &dyn Storage) -> Result<()> {
+        let all = self.entries.lock().clone().into_iter();
+        let here = all.filter(|(path, it)| *path == storage.path(&it.file));
+        let new: BTreeMap<String, Entry> = here.map(|(_, it)| (it.file.clone(), it)).collect();
+        // There each backup would add a copy of the whole file. The next list adds the archives.
+        if new.is_empty() || storage.is_append_only() {
+            return Ok(());
+        }
+        catalog::remember(storage, |entries| {
+            entries.retain(|entry| !new.contains_key(&entry.file));
+            entries.extend(new.values().cloned());
+        })
+    }
+}

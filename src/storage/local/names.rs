@@ -1,0 +1,48 @@
+//! The names in a destination, of which each backup of a run wants only those of its collection.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use crate::disk::Watch;
+
+#[derive(Debug, Default)]
+pub(super) struct Names {
+    watch: Watch,
+    /// All that exist, and some that are gone.
+    seen: BTreeSet<String>,
+}
+
+impl Names {
+    /// Sorted, with their lengths in bytes.
+    pub fn starting(&mut self, folder: &Path, start: &str) -> io::Result<Vec<(String, u64)>> {
+        if let Some(names) = self.watch.new_names(folder) {
+            self.seen.extend(names);
+        } else {
+            let entries = unless_missing(fs::read_dir(folder))?.into_iter().flatten();
+            let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+            self.seen = names.collect::<io::Result<_>>()?;
+            self.watch.note_listing(self.seen.len());
+        }
+        let mut found = Vec::new();
+        for name in self
+            .seen
+            .range(start.to_owned()..)
+            .take_while(|it| it.starts_with(start))
+        {
+            let about = unless_missing(fs::symlink_metadata(folder.join(name)))?;
+            found.extend(about.map(|it| (name.clone(), it.len())));
+        }
+        Ok(found)
+    }
+}
+
+fn unless_missing<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+    match outcome {
+        Err(cause) if matches!(cause.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Ok(None)
+        }
+        outcome => outcome.map(Some),
+    }
+}

@@ -1,0 +1,73 @@
+//! The requests that one more collection adds to a run.
+
+use elysiactl::sandbox::Store;
+use support::object_store::ObjectStore;
+use support::program::start;
+
+use super::world_of;
+
+#[test]
+fn a_small_verified_collection_takes_16_requests_to_the_server() {
+    let requests = |collections| {
+        let world = world_of(collections);
+        let mut command = world.command("col backup --all -o b --verify --batch-size 100");
+        command.env("ELYSIACTL_TRANSPORT", "grpc");
+        start(command).wait().with(0);
+        assert_eq!(world.sandbox.count("POST", "/grpc.health"), 1);
+        Vec::from_iter(world.sandbox.requests().into_iter().map(|it| it.path))
+    };
+    let (one, three) = (requests(1), requests(3));
+    assert!(three.len() <= one.len() + 2 * 16, "{one:#?} {three:#?}");
+}
+
+#[test]
+fn a_small_verified_collection_takes_at_most_40_requests_to_a_store() {
+    let second_night = |collections| {
+        let (world, store) = (world_of(collections), ObjectStore::start());
+        let night = || {
+            let mut command = world.command("col backup --all -o s3://backups/b --verify");
+            command.envs(store.environment());
+            start(command).wait().with(0);
+            store.requests()
+        };
+        night();
+        // A name that is taken costs one request more, whenever two nights share a second.
+        let requests = night();
+        let catalogue = std::fs::read(store.file("b/.backup_catalog.json")).unwrap();
+        let catalogue: serde_json::Value = serde_json::from_slice(&catalogue).unwrap();
+        assert_eq!(
+            catalogue["archives"].as_array().unwrap().len(),
+            2 * collections
+        );
+        requests
+    };
+    let (one, three) = (second_night(1), second_night(3));
+    assert!(
+        three.len() <= one.len() + 2 * 40,
+        "{} {three:#?}",
+        one.len()
+    );
+}
+
+#[test]
+fn ls_counts_only_what_it_shows() {
+    let world = world_of(4);
+    assert!(world.run("col ls C2").with(0).stdout.contains("C2"));
+    assert_eq!(world.sandbox.count("POST", "/v1/graphql"), 1);
+}
+
+#[test]
+fn a_collection_that_is_created_again_before_its_comparison_is_not_verified() {
+    let world = world_of(1);
+    let store = world.store().clone();
+    // The last request of the backup itself.
+    world.at_request(1, ("GET", "/v1/users/own-info"), move || {
+        store.restore(&Store::new().snapshot());
+        store.fill("C0", 5, 4, 1);
+    });
+    let ended = world.run("col backup C0 -o b --verify").with(3);
+    assert!(
+        ended.stderr.contains("was deleted and re-created"),
+        "{ended:#?}"
+    );
+}
