@@ -288,7 +288,7 @@ struct Jobs(Vec<(String, String)>);
 impl Jobs {
     fn unfinished(session: &Session) -> Result<Self> {
         let mut jobs = Vec::new();
-        for listed in session.state.jobs()? {
+        for listed in session.state.unsettled_jobs()? {
             // A state that cannot be parsed may still name the archive.
             if listed.state.is_ok_and(|state| state.is_done) {
                 continue;
