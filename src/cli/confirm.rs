@@ -51,7 +51,7 @@ impl Input {
     }
 
     // `None` at the end of input or after a failed read.
-    fn line(&self) -> Option<String> {
+    pub(crate) fn line(&self) -> Option<String> {
         let mut reader = self.reader.lock().ok()?;
         let mut line = String::new();
         let read = reader

@@ -3,7 +3,7 @@
 //! `request` holds what the user has asked for, `run` carries it out, and `driver` is the life cycle of each job in it.
 //!
 //! A room imports only from the rooms before it: `session`, `listing`, `live`, `earlier`, `inventory`, `compare`,
-//! `receiver`, `request`, `access`, `driver`, the verbs, and `run`.
+//! `receiver`, `request`, `access`, `driver`, the verbs, `run`, and `status`.
 
 mod access;
 mod backup;
@@ -27,6 +27,7 @@ pub(crate) mod request;
 mod restore;
 pub(crate) mod run;
 pub(crate) mod session;
+mod status;
 
 pub(crate) use access::AccessDifferences;
 pub use backup::{kept_after, put_beside_archive};
@@ -58,7 +59,7 @@ pub use inventory::{
     Verdict, check_fresh, find_archives, find_exactly, latest_archives, list_archives, plan_prune,
     prune, show_archive,
 };
-pub(crate) use inventory::{accept_losses, details_at, outline_at, rekey};
+pub(crate) use inventory::{accept_losses, details_at, outline_at, plan_removal, rekey};
 pub use live::health::health;
 pub use live::identity::as_source as state_at_source;
 pub use live::lookup::hint_for;
@@ -85,3 +86,4 @@ pub(crate) use session::server::{Server, Servers};
 pub use session::subset::Subset;
 pub use session::{FIRST_LOOK, Outcome, Session, Unfinished};
 pub(crate) use session::{Running, apart};
+pub(crate) use status::{Finding, RemedyWords, StatusRequest, Trial, find_status};

@@ -32,16 +32,22 @@ impl StateDir {
 
     /// The folders of the standbys with this name, at any server.
     pub(crate) fn standbys(&self, collection: &CollectionName) -> Result<Vec<StandbyFolder>> {
+        let mut all = self.all_standbys()?;
+        all.retain(|it| it.collection() == collection.as_str());
+        Ok(all)
+    }
+
+    pub(crate) fn all_standbys(&self) -> Result<Vec<StandbyFolder>> {
         let path = self.path().join("standbys");
         let listing = || format!("cannot list `{}`", path.display());
         let entries = match fs::read_dir(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.doing(listing)?,
         };
-        let (prefix, mut folders) = (format!("{collection}."), Vec::new());
+        let mut folders = Vec::new();
         for entry in entries {
             let name = entry.doing(listing)?.file_name().into_string().ok();
-            let name = name.filter(|name| name.starts_with(&prefix));
+            let name = name.filter(|name| !name.starts_with('.'));
             folders.extend(name.map(|name| self.standby(name)));
         }
         Ok(folders)
@@ -61,6 +67,11 @@ impl JobFolder {
 }
 
 impl StandbyFolder {
+    /// The name of the standby.
+    pub fn collection(&self) -> &str {
+        self.name.rsplit_once('.').map_or("", |(name, _)| name)
+    }
+
     /// Keeps other runs away until the claim is dropped.
     pub fn claim(&self, state: &StateDir) -> Result<Claim> {
         state.claim(&self.name, &format!("the standby `{}`", self.name))

@@ -132,6 +132,8 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
         "col show Article Other".to_owned(),
         "health".to_owned(),
         "config show".to_owned(),
+        "config init -P nights -o whole".to_owned(),
+        "status -P nights".to_owned(),
         "completions zsh".to_owned(),
     ] {
         ends.push(world.run(&format!("{words} --json")));

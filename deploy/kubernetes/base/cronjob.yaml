@@ -44,7 +44,7 @@ spec:
           containers:
             - name: elysiactl
               image: elysiactl
-              args: ["col", "backup", "--all", "--format", "jsonl", "--activate-tenants", "--resume", "--verify", "--keep-last", "7"]
+              args: ["col", "backup"]
               env:
                 - name: WEAVIATE_URL
                   value: http://weaviate.default.svc:80
@@ -54,8 +54,8 @@ spec:
                   value: /run/secrets/weaviate/key
                 - name: ELYSIACTL_STATE_DIR
                   value: /data/state
-                - name: ELYSIACTL_OUTPUT
-                  value: /data/backups
+                - name: XDG_CONFIG_HOME
+                  value: /etc
               securityContext:
                 readOnlyRootFilesystem: true
                 allowPrivilegeEscalation: false
@@ -68,12 +68,18 @@ spec:
                 limits:
                   memory: 512Mi
               volumeMounts:
+                - name: profile
+                  mountPath: /etc/elysiactl
+                  readOnly: true
                 - name: data
                   mountPath: /data
                 - name: key
                   mountPath: /run/secrets/weaviate
                   readOnly: true
           volumes:
+            - name: profile
+              configMap:
+                name: weaviate-backup
             - name: data
               persistentVolumeClaim:
                 claimName: weaviate-backup

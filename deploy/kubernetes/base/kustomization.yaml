@@ -3,6 +3,10 @@ kind: Kustomization
 resources:
   - cronjob.yaml
   - volume.yaml
+configMapGenerator:
+  - name: weaviate-backup
+    files:
+      - config.toml
 images:
   # The image that deploy/container builds, in your registry.
   - name: elysiactl

@@ -9,7 +9,8 @@ spec:
         spec:
           containers:
             - name: elysiactl
-              args: ["col", "backup", "--all", "--activate-tenants", "--resume", "--verify", "--keep-last", "7", "--checkpoint", "$(ELYSIACTL_OUTPUT)/.checkpoints"]
+              # The retention of the profile holds only for its own `output`.
+              args: ["col", "backup", "--keep-last", "7", "--checkpoint", "$(ELYSIACTL_OUTPUT)/.checkpoints"]
               env:
                 - name: ELYSIACTL_OUTPUT
                   value: s3://my-bucket/weaviate

@@ -5,6 +5,8 @@
 //! Only [`Settings::connect`] reads secrets.
 
 pub mod address;
+pub(crate) mod backups;
+pub(crate) mod edit;
 #[cfg(test)]
 mod fuzz_tests;
 mod key_scope;
@@ -25,8 +27,8 @@ use secrecy::SecretString;
 pub use crate::compat::profile::hooks;
 pub use key_scope::KeyScope;
 pub use request::{OfJob, Request};
-pub(crate) use resolve::named_profile;
 pub use resolve::resolve;
+pub(crate) use resolve::{DEFAULT_PROFILE, existing_profile, named_profile};
 pub use show::{settings_rows, show};
 
 use crate::cli::flags::globals::Transport;

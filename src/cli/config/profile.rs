@@ -6,14 +6,14 @@ use std::time::Duration;
 use secrecy::SecretString;
 use toml::{Table, Value};
 
+use super::backups::{self, BackupTable, Shape};
 use super::places::home;
 use crate::cli::flags::keys::KeySettings;
-use crate::cli::flags::{Environment, values};
+use crate::cli::flags::{Environment, suggestions, values};
 pub use crate::compat::profile::{Profile, read};
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::storage::read_small_text;
 
-const KEYS: [&str; 17] = [
+const KEYS: [&str; 18] = [
     "url",
     "grpc_url",
     "api_key_file",
@@ -31,6 +31,7 @@ const KEYS: [&str; 17] = [
     "passphrase_file",
     "decrypt_with",
     "index_key",
+    "backup",
 ];
 
 const APPEND_ONLY: &str = "append_only";
@@ -80,6 +81,7 @@ pub(crate) struct ProfileSettings {
     pub hooks: HookSettings,
     pub keys: KeySettings,
     pub append_only: bool,
+    pub backup: Option<BackupTable>,
 }
 
 /// Reads the profile `name` from the file at `path`, and the names of all profiles. `None` if the file or the profile
@@ -89,7 +91,7 @@ pub(crate) fn find(
     name: &str,
     environment: &Environment,
 ) -> Result<(Option<ProfileSettings>, Vec<String>)> {
-    let text = match read_small_text(path) {
+    let text = match environment.read(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return Ok((None, Vec::new()));
@@ -98,9 +100,10 @@ pub(crate) fn find(
     };
     let file = File {
         path,
+        text: &text,
         home: home(environment),
     };
-    let mut profiles = file.profiles(&text)?;
+    let mut profiles = file.profiles()?;
     let names = profiles.iter().map(|(name, _)| name.clone()).collect();
     let found = profiles.iter().position(|(found, _)| found == name);
     Ok((found.map(|index| profiles.swap_remove(index).1), names))
@@ -108,29 +111,21 @@ pub(crate) fn find(
 
 struct File<'a> {
     path: &'a Path,
+    text: &'a str,
     home: Option<PathBuf>,
 }
 
 impl File<'_> {
-    fn profiles(&self, text: &str) -> Result<Vec<(String, ProfileSettings)>> {
+    fn profiles(&self) -> Result<Vec<(String, ProfileSettings)>> {
         // The parser's own message quotes the line, which may contain a secret.
-        let table: Table = text.parse().map_err(|error: toml::de::Error| {
-            let line = error.span().map_or(1, |span| {
-                // Counts bytes, because the span may start inside a letter.
-                let before = &text.as_bytes()[..span.start.min(text.len())];
-                memchr::memchr_iter(b'\n', before).count() + 1
-            });
+        let table: Table = self.text.parse().map_err(|error: toml::de::Error| {
+            let line = error.span().map_or(1, |span| self.line_at(span.start));
             self.wrong(
                 format!("line {line} is not valid TOML"),
                 "write strings in quotes and tables in brackets",
             )
         })?;
-        if let Some(key) = table.keys().find(|key| *key != "profile") {
-            return Err(self.wrong(
-                format!("unknown key `{key}`"),
-                "write settings below `[profile.NAME]`",
-            ));
-        }
+        self.check_keys(&table, &[], &["profile"])?;
         let Some(profiles) = table.get("profile") else {
             return Ok(Vec::new());
         };
@@ -147,13 +142,7 @@ impl File<'_> {
         let table = value
             .as_table()
             .ok_or_else(|| self.wrong_type(name, "a table"))?;
-        if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.as_str())) {
-            let hint = match key.as_str() {
-                "api_key" => "write the key into a file and set `api_key_file`".to_owned(),
-                _ => format!("known keys are {}", KEYS.join(", ")),
-            };
-            return Err(self.wrong(format!("unknown key `{key}` in profile `{name}`"), hint));
-        }
+        self.check_keys(table, &["profile", name], &KEYS)?;
         let append_only = table.get(APPEND_ONLY).map_or(Some(false), Value::as_bool);
         let with_absolute_file = |text: String| self.with_absolute_file(&text);
         let absolute = |path: String| self.absolute(&path);
@@ -178,11 +167,96 @@ impl File<'_> {
             client_key: self.file(table, "client_key")?,
             access: self.access(table)?,
             protect: self.protect(table)?,
-            hooks: self.hooks(table)?,
+            hooks: self.hooks(name, table)?,
+            backup: table
+                .get("backup")
+                .map(|it| self.backup(name, it))
+                .transpose()?,
             keys,
             append_only: append_only
                 .ok_or_else(|| self.wrong_type(APPEND_ONLY, "true or false"))?,
         })
+    }
+
+    fn backup(&self, name: &str, value: &Value) -> Result<BackupTable> {
+        let table = value
+            .as_table()
+            .ok_or_else(|| self.wrong_type("backup", "a table"))?;
+        let path = ["profile", name, "backup"];
+        self.check_keys(table, &path, &backups::KEYS.map(|(key, _)| key))?;
+        let mut backup = BackupTable::default();
+        for (key, shape) in backups::KEYS {
+            let Some(value) = table.get(key) else {
+                continue;
+            };
+            let words = shape.words(value).ok_or_else(|| {
+                let what = format!(
+                    "`{key}` must be {}{}",
+                    shape.expected(),
+                    self.line_of(&path, key)
+                );
+                self.wrong(what, "correct the value, or leave the key out")
+            })?;
+            let absolute = |word: String| match shape {
+                Shape::Place if !word.contains(":/") => self.absolute(&word).display().to_string(),
+                Shape::List => self.with_absolute_file(&word),
+                _ => word,
+            };
+            backup
+                .0
+                .insert(key, words.into_iter().map(absolute).collect());
+        }
+        match backup.mistake() {
+            Some((what, hint)) => {
+                Err(self.wrong(format!("`[profile.{name}.backup]` {what}"), hint))
+            }
+            None => Ok(backup),
+        }
+    }
+
+    /// Refuses an unknown key in the table at `path`.
+    fn check_keys(&self, table: &Table, path: &[&str], known: &[&str]) -> Result<()> {
+        let Some(key) = table.keys().find(|key| !known.contains(&key.as_str())) else {
+            return Ok(());
+        };
+        let hint = match suggestions::nearest(key, known.iter().copied()) {
+            _ if key == "api_key" => "write the key into a file and set `api_key_file`".to_owned(),
+            _ if path.len() != 2 && KEYS.contains(&key.as_str()) => {
+                "write it directly below `[profile.NAME]`".to_owned()
+            }
+            Some(meant) => format!("did you mean `{meant}`?"),
+            None if path.is_empty() => "write settings below `[profile.NAME]`".to_owned(),
+            None => format!("known keys are {}", known.join(", ")),
+        };
+        let place = match path {
+            [] => String::new(),
+            [_, name] => format!(" in profile `{name}`"),
+            [.., last] => format!(" in `{last}`"),
+        };
+        Err(self.wrong(
+            format!("unknown key `{key}`{place}{}", self.line_of(path, key)),
+            hint,
+        ))
+    }
+
+    /// " (line 5)" for a key of the table at `path`.
+    fn line_of(&self, path: &[&str], key: &str) -> String {
+        let span = toml_edit::Document::parse(self.text)
+            .ok()
+            .and_then(|document| {
+                let table = path
+                    .iter()
+                    .try_fold(document.as_item(), |item, name| item.get(*name))?;
+                table.as_table_like()?.key(key)?.span()
+            });
+        span.map(|it| format!(" (line {})", self.line_at(it.start)))
+            .unwrap_or_default()
+    }
+
+    /// Counts bytes, because a span may start inside a letter.
+    fn line_at(&self, byte: usize) -> usize {
+        let before = &self.text.as_bytes()[..byte.min(self.text.len())];
+        memchr::memchr_iter(b'\n', before).count() + 1
     }
 
     /// A string or a list of them.
@@ -198,17 +272,14 @@ impl File<'_> {
         Ok(texts.ok_or_else(wrong)?.into_iter())
     }
 
-    fn hooks(&self, table: &Table) -> Result<HookSettings> {
+    fn hooks(&self, name: &str, table: &Table) -> Result<HookSettings> {
         let Some(value) = table.get("hooks") else {
             return Ok(HookSettings::default());
         };
         let table = value
             .as_table()
             .ok_or_else(|| self.wrong_type("hooks", "a table"))?;
-        if let Some(key) = table.keys().find(|key| !HOOK_KEYS.contains(&key.as_str())) {
-            let hint = format!("known keys are {}", HOOK_KEYS.join(", "));
-            return Err(self.wrong(format!("unknown key `{key}` in `hooks`"), hint));
-        }
+        self.check_keys(table, &["profile", name, "hooks"], &HOOK_KEYS)?;
         let timeout = self.text(table, "timeout")?;
         let timeout = timeout.map(|text| values::positive_duration(&text));
         Ok(HookSettings {
@@ -359,13 +430,16 @@ mod tests {
     fn errors_do_not_contain_values() {
         assert_eq!(
             refused("[profile.a]\nulr = \"x\""),
-            "`config.toml`: unknown key `ulr` in profile `a`"
+            "`config.toml`: unknown key `ulr` in profile `a` (line 2)"
         );
         assert_eq!(
             refused("[profile.a]\napi_key = \"secret\""),
-            "`config.toml`: unknown key `api_key` in profile `a`"
+            "`config.toml`: unknown key `api_key` in profile `a` (line 2)"
         );
-        assert_eq!(refused("url = \"x\""), "`config.toml`: unknown key `url`");
+        assert_eq!(
+            refused("url = \"x\""),
+            "`config.toml`: unknown key `url` (line 1)"
+        );
         assert_eq!(
             refused("[profile.a]\nurl = 5"),
             "`config.toml`: `url` must be a string"
@@ -380,7 +454,7 @@ mod tests {
         );
         assert_eq!(
             refused("[profile.a.hooks]\non_fail = \"secret\""),
-            "`config.toml`: unknown key `on_fail` in `hooks`"
+            "`config.toml`: unknown key `on_fail` in `hooks` (line 2)"
         );
         assert_eq!(
             refused("[profile.a]\n\nheaders = { X = secret }"),

@@ -9,7 +9,7 @@ use super::{Origin, Purpose, Settings, Sourced, places};
 use crate::cli::flags::{Environment, env_file};
 use crate::error::{Error, Kind, Result};
 
-const DEFAULT_PROFILE: &str = "default";
+pub(crate) const DEFAULT_PROFILE: &str = "default";
 
 /// Resolves every setting and checks whether the command may use them. Reads config.toml, and weaviate-cli's settings
 /// if there is neither a URL nor a profile. Reads no secrets.
@@ -77,10 +77,26 @@ pub(crate) fn named_profile(
     name: Option<&str>,
     environment: &Environment,
 ) -> Result<Option<ProfileSettings>> {
-    let Some(path) = places::config_file(environment) else {
-        return Ok(None);
-    };
-    Ok(profile::find(&path, name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
+    Ok(find(name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
+}
+
+/// Like [`named_profile`], but a name without a profile is an error.
+pub(crate) fn existing_profile(
+    name: Option<&str>,
+    environment: &Environment,
+) -> Result<ProfileSettings> {
+    match (find(name.unwrap_or(DEFAULT_PROFILE), environment)?, name) {
+        ((None, names), Some(name)) => Err(no_profile(name, &names, environment)),
+        ((found, _), _) => Ok(found.unwrap_or_default()),
+    }
+}
+
+/// The profile with this name, and the names of all.
+fn find(name: &str, environment: &Environment) -> Result<(Option<ProfileSettings>, Vec<String>)> {
+    match places::config_file(environment) {
+        Some(path) => profile::find(&path, name, environment),
+        None => Ok((None, Vec::new())),
+    }
 }
 
 fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
@@ -90,11 +106,7 @@ fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
         None if request.job.is_some_and(|job| job.is_kept) => return Ok(None),
         None => (DEFAULT_PROFILE, Origin::Default),
     };
-    let found = match places::config_file(request.environment) {
-        Some(path) => profile::find(&path, name, request.environment)?,
-        None => (None, Vec::new()),
-    };
-    match found {
+    match find(name, request.environment)? {
         (Some(profile), _) => {
             let address = profile.url.as_deref().map(Address::parse).transpose()?;
             Ok(Some(Chosen {
@@ -107,12 +119,12 @@ fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
             }))
         }
         (None, _) if origin == Origin::Default => Ok(None),
-        (None, names) => Err(no_profile(name, &names, request)),
+        (None, names) => Err(no_profile(name, &names, request.environment)),
     }
 }
 
-fn no_profile(name: &str, names: &[String], request: &Request<'_>) -> Error {
-    let hint = match (places::config_file(request.environment), names.is_empty()) {
+fn no_profile(name: &str, names: &[String], environment: &Environment) -> Error {
+    let hint = match (places::config_file(environment), names.is_empty()) {
         (Some(path), true) => format!(
             "profiles are defined in `{}` as `[profile.{name}]`",
             path.display()

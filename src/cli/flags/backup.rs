@@ -45,13 +45,13 @@ const LARGEST_PART: u64 = 256_000_000;
 /// Back up collections, one archive each
 ///
 /// An archive gets its name only when it is complete. If the run is interrupted, the same command with --resume continues
-/// from the last checkpoint. The path of each finished archive is printed on standard output.
+/// where it stopped. The path of each finished archive is printed on standard output.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col backup Article -o ./backups --resume\n  \
     elysiactl col backup --all --format jsonl --activate-tenants --resume --verify --keep-last 7")]
 pub(crate) struct BackupArgs {
-    /// Collections: names, a comma list, a glob, or @FILE
+    /// Collections: names, a comma list, a glob, or @FILE [default: those of the profile]
     #[arg(value_name = "NAME", required_unless_present = "all")]
     pub names: Vec<String>,
     /// Print the plan and change nothing

@@ -33,6 +33,8 @@ pub(crate) enum BackupsCommand {
     Show(BackupsShowArgs),
     Check(BackupsCheckArgs),
     Prune(BackupsPruneArgs),
+    #[command(aliases = ["remove", "delete"])]
+    Rm(BackupsRmArgs),
     Drill(Box<DrillArgs>),
     Rekey(RekeyArgs),
 }
@@ -150,6 +152,30 @@ pub(crate) struct BackupsPruneArgs {
     pub accept_loss: Vec<String>,
 }
 
+/// Delete one archive, after confirmation
+///
+/// An archive that no prune would delete is refused: the last complete and the last verified one of a collection, a base
+/// that a differential needs, and one that is in use, locked, renamed, or from before a loss of objects.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "Example:\n  elysiactl backups rm 7f3c9a1b --from ./backups")]
+pub(crate) struct BackupsRmArgs {
+    /// Id as `backups ls` shows it, or file name
+    #[arg(value_name = "ID")]
+    pub id: String,
+    /// Folder of the archives, or an address such as s3://BUCKET/FOLDER
+    #[arg(long, value_name = "DEST", default_value = "./backups")]
+    pub from: String,
+    /// Refuse an archive with one of these tags
+    #[arg(long = "keep-tag", value_name = "TAG")]
+    pub keep_tags: Vec<String>,
+    /// Print what would be deleted and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub force: bool,
+}
+
 /// Try out the last archives: restore, compare, search and delete them
 ///
 /// The last complete archive of each collection is restored into a scratch collection, and every object is compared.
@@ -249,6 +275,10 @@ impl BackupsCommand {
                 args.scope.expand()
             }
             BackupsCommand::Show(args) => destination(&args.from).map(drop),
+            BackupsCommand::Rm(args) => {
+                args.keep_tags = values::expand_some(&args.keep_tags, "tags")?;
+                destination(&args.from).map(drop)
+            }
             BackupsCommand::Check(args) => args.scope.expand(),
             BackupsCommand::Rekey(args) => args.scope.expand(),
             BackupsCommand::Drill(args) => {
@@ -264,7 +294,7 @@ impl BackupsCommand {
 }
 
 impl ScopeArgs {
-    fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand(&mut self) -> Result<()> {
         self.collections = values::expand_some(&self.collections, "collections")?;
         if self.collections.iter().any(|name| name.contains('/')) {
             let message = "a path or an address is not the name of a collection";

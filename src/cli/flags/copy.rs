@@ -116,7 +116,7 @@ pub(crate) struct ChangeFlags {
     /// Leave the source blocked after success
     #[arg(long, requires = "block_writes")]
     pub leave_blocked: bool,
-    /// Keep the target as a standby: the first run creates it, and each later one copies and deletes what has changed
+    /// Keep the target as a standby: the first sync creates it, and each later one copies and deletes what has changed
     #[arg(long, conflicts_with_all = ["merge", "catch_up", "block_writes", "switch_alias", "tenant_for_all"])]
     pub sync: bool,
     /// Refuse a sync that would delete or roll back more objects than this number or share [default: 10%, or a few]

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::error::ContextKind;
 use clap::parser::ValueSource;
@@ -13,6 +15,8 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::{Refusal, context, refusal};
 use crate::error::{Error, Kind};
+use crate::storage::read_small_text;
+use crate::sync::Mutex;
 
 /// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
 pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
@@ -69,6 +73,8 @@ pub struct Environment {
     variables: BTreeMap<String, String>,
     /// The names of variables that this program reads and whose values are not UTF-8.
     unreadable: Vec<String>,
+    /// The files that were read, if each is to be read once. Clones share them.
+    files: Option<Arc<Mutex<BTreeMap<PathBuf, String>>>>,
 }
 
 impl Environment {
@@ -129,7 +135,7 @@ impl Environment {
         let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         Environment {
             variables: variables.into_iter().map(owned).collect(),
-            unreadable: Vec::new(),
+            ..Environment::default()
         }
     }
 
@@ -151,6 +157,34 @@ impl Environment {
     pub(crate) fn with(mut self, name: &str, value: &str) -> Self {
         self.variables.insert(name.to_owned(), value.to_owned());
         self
+    }
+
+    /// The same, in which these files have these texts, and any other one is read once.
+    pub(crate) fn with_files(mut self, known: impl IntoIterator<Item = (PathBuf, String)>) -> Self {
+        self.files = Some(Arc::new(Mutex::new(known.into_iter().collect())));
+        self
+    }
+
+    /// The text of a file with settings.
+    pub(crate) fn read(&self, path: &Path) -> std::io::Result<String> {
+        let Some(files) = &self.files else {
+            return read_small_text(path);
+        };
+        let mut files = files.lock();
+        let text = files
+            .get(path)
+            .cloned()
+            .map_or_else(|| read_small_text(path), Ok)?;
+        files.insert(path.to_owned(), text.clone());
+        Ok(text)
+    }
+
+    /// The names of the variables that are set.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.variables
+            .keys()
+            .map(String::as_str)
+            .filter(|name| self.get(name).is_some())
     }
 
     /// The value of `name`; an empty value counts as not set.
@@ -251,7 +285,7 @@ fn additions(
 }
 
 // clap records a conflict on one of the two sides only.
-fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
+pub(super) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
     let names = |arg: &Arg, id: &clap::Id| {
         command
             .get_arg_conflicts_with(arg)
@@ -261,7 +295,10 @@ fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
     names(one, other.get_id()) || names(other, one.get_id())
 }
 
-fn leaf<'a>(command: &'a Command, matches: &'a ArgMatches) -> (&'a Command, &'a ArgMatches) {
+pub(super) fn leaf<'a>(
+    command: &'a Command,
+    matches: &'a ArgMatches,
+) -> (&'a Command, &'a ArgMatches) {
     let mut at = (command, matches);
     while let Some((name, below)) = at.1.subcommand() {
         match at.0.find_subcommand(name) {
@@ -309,7 +346,7 @@ fn is_false(value: &str) -> bool {
     ["0", "false", "no", "off"].contains(&value.to_ascii_lowercase().as_str())
 }
 
-pub(super) fn variable_of(flag: &str) -> String {
+pub(crate) fn variable_of(flag: &str) -> String {
     format!("ELYSIACTL_{}", flag.replace('-', "_").to_ascii_uppercase())
 }
 

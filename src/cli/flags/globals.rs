@@ -187,7 +187,7 @@ pub struct ConnectionArgs {
     /// Private key of the client certificate (PEM)
     #[arg(long, global = true, value_name = "FILE")]
     pub client_key: Option<PathBuf>,
-    /// Do not verify the server's certificate; every run prints a warning
+    /// Do not verify the server's certificate; every command prints a warning
     #[arg(long, global = true)]
     pub insecure_skip_verify: bool,
     /// Time-out of a request: 60s, or connect=10s,read=30s,write=90s (the defaults)

@@ -127,7 +127,7 @@ pub(crate) struct LaterRunFlags {
     /// Confirm that this is the collection of the job, although its server has another address or cannot be recognised
     #[arg(long)]
     pub moved: bool,
-    /// Start over if the unfinished backup is older than this [default: as in the first run]
+    /// Start over if the unfinished backup is older than this [default: as in the first attempt]
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     pub resume_within: Option<Duration>,
     #[command(flatten)]

@@ -11,6 +11,7 @@ pub mod clear;
 pub mod collections;
 pub mod compare;
 pub mod copy;
+pub mod draft;
 pub mod env_file;
 mod environment;
 #[cfg(test)]
@@ -25,7 +26,9 @@ pub mod pages;
 pub mod receiver;
 pub mod restore;
 pub mod servers;
+pub mod setup;
 pub mod subset;
+pub mod suggestions;
 pub mod tools;
 pub mod tree;
 pub mod values;
@@ -40,6 +43,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use super::exit::ExitCode;
 use crate::error::{Error, Kind};
 pub use environment::Environment;
+pub(crate) use environment::variable_of;
 use globals::{ConnectionArgs, OutputArgs};
 use tree::Cli;
 pub(crate) use tree::Command;
@@ -91,6 +95,7 @@ impl CommandLine {
         match &mut cli.command {
             Command::Col(command) => command.expand().map_err(Refusal::Usage)?,
             Command::Backups(command) => command.expand().map_err(Refusal::Usage)?,
+            Command::Status(args) => args.scope.expand().map_err(Refusal::Usage)?,
             _ => {}
         }
         Ok(CommandLine {
@@ -184,7 +189,7 @@ fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
         "argument"
     };
     let hint = match meant.as_str() {
-        "" => usage_line(error),
+        meant if meant.is_empty() || !suggestions::is_harmless(meant) => usage_line(error),
         meant => format!("did you mean `{meant}`?"),
     };
     (format!("unknown {what} `{typed}`"), Some(hint))
@@ -198,8 +203,9 @@ fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
     let mut groups = groups.filter(|group| group.find_subcommand(&typed).is_some());
     let meant = context(error, ContextKind::SuggestedSubcommand);
     let hint = match (groups.next(), meant.as_str()) {
+        _ if !suggestions::is_harmless(&typed) => None,
         (Some(group), _) => Some(format!("elysiactl {} {typed}", group.get_name())),
-        (None, "") => None,
+        (None, meant) if meant.is_empty() || !suggestions::is_harmless(meant) => None,
         (None, meant) => Some(format!("{} {meant}", asked_command(error))),
     };
     let hint = hint.map(|meant| format!("did you mean `{meant}`?"));
@@ -222,7 +228,9 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
 /// "usage: elysiactl col show [OPTIONS] <NAME>..."
 fn usage_line(error: &clap::Error) -> String {
     let usage = context(error, ContextKind::Usage);
-    let words = usage.split_whitespace().skip(1);
+    // clap adds the flag that it would suggest.
+    let is_shown = |word: &&str| !word.starts_with("--") || suggestions::is_harmless(word);
+    let words = usage.split_whitespace().skip(1).filter(is_shown);
     format!("usage: {}", words.collect::<Vec<_>>().join(" "))
 }
 

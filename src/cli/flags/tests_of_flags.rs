@@ -69,7 +69,7 @@ fn line_of(path: &str) -> String {
         "col create" => "--name A",
         "jobs finish" => "--run-id a --checkpoint b",
         "completions" => "bash",
-        "jobs ls" | "jobs watch" | "jobs prune" | "config show" => "",
+        "jobs ls" | "jobs watch" | "jobs prune" | "config show" | "config init" => "",
         path if path.contains(' ') => "A",
         _ => "",
     };
@@ -129,7 +129,7 @@ fn variables_that_protect_or_report_hold_for_every_command_with_the_flag() {
 /// Somebody may have set the variable for the other command.
 #[test]
 fn a_command_that_gets_the_flag_of_another_one_shares_its_variable_only_on_purpose() {
-    const SHARED: [&str; 2] = ["keep-tag", "index-key"];
+    const SHARED: [&str; 3] = ["backup-to", "keep-tag", "index-key"];
     let released = include_str!("../../../tests/released/91d56b5f/commands.txt");
     for (path, leaf) in leaves() {
         let Some((_, rest)) = released.split_once(&format!("\n{path}\n")) else {

@@ -1,16 +1,8 @@
-//! `config`, `completions`, `man`, `sandbox`, `demo`.
+//! `completions`, `man`, `sandbox`, `demo`.
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
-
-/// Commands for settings.
-#[derive(Subcommand, Clone, Debug)]
-pub enum ConfigCommand {
-    /// Show each setting with its value and origin; secrets are not shown
-    #[command(after_help = "Example:\n  elysiactl config show --profile prod")]
-    Show,
-}
+use clap::Args;
 
 /// `completions`.
 #[derive(Args, Clone, Debug)]

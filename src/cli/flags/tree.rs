@@ -9,7 +9,8 @@ use super::job::{JobFlags, MonitoringArgs};
 use super::job_commands::{JobsCommand, LaterRunFlags};
 use super::keys::{KeyCommand, KeySettings};
 use super::machines::CheckpointFlags;
-use super::tools::{CompletionsArgs, ConfigCommand, DemoArgs, ManArgs, SandboxArgs};
+use super::setup::{ConfigCommand, StatusArgs};
+use super::tools::{CompletionsArgs, DemoArgs, ManArgs, SandboxArgs};
 use crate::commands::request::Partition;
 
 /// What `--version` prints; `-V` prints only the number.
@@ -24,7 +25,7 @@ pub(crate) const VERSION: &str = concat!(
 
 /// Back up, restore, copy, clear, compare and verify collections of a Weaviate vector database
 ///
-/// A job can be killed at any time and continues from its last checkpoint when the same command runs again with --resume.
+/// A job can be killed at any time and continues where it stopped when the same command runs again with --resume.
 /// Exit code 0 means complete; 3 means finished, but incomplete; 4 and 5 mean that the job can be resumed.
 #[derive(Parser, Clone, Debug)]
 #[command(
@@ -64,10 +65,11 @@ pub(crate) enum Command {
         after_help = "Example:\n  elysiactl jobs ls"
     )]
     Jobs(JobsCommand),
+    Status(StatusArgs),
     /// Show whether the server is ready, its version and its nodes
     #[command(after_help = "Example:\n  elysiactl health --url http://localhost:8080")]
     Health,
-    /// Show the settings
+    /// Set up nightly backups, and show the settings
     #[command(subcommand, after_help = "Example:\n  elysiactl config show")]
     Config(ConfigCommand),
     /// Print a completion script for a shell
@@ -104,6 +106,7 @@ impl Command {
             Self::Col(ColCommand::Copy(args)) => args.dry_run,
             Self::Col(ColCommand::Check(args)) => args.repair && args.dry_run,
             Self::Backups(BackupsCommand::Prune(args)) => args.dry_run,
+            Self::Backups(BackupsCommand::Rm(args)) => args.dry_run,
             Self::Backups(BackupsCommand::Drill(args)) => args.dry_run,
             Self::Backups(BackupsCommand::Rekey(args)) => args.dry_run,
             Self::Jobs(JobsCommand::Prune(args)) => args.dry_run,
@@ -148,6 +151,7 @@ impl Command {
             Self::Jobs(JobsCommand::Watch(args)) => &args.place,
             Self::Jobs(JobsCommand::Cancel(args)) => &args.place,
             Self::Jobs(JobsCommand::Prune(args)) => &args.place,
+            Self::Status(args) => &args.place,
             _ => &self.job()?.place,
         })
     }
@@ -170,6 +174,7 @@ impl Command {
             Self::Col(ColCommand::Backup(args)) => {
                 args.keys.settings(args.job.place.index_key.as_ref())
             }
+            Self::Config(ConfigCommand::Init(args)) => args.keys.settings(None),
             Self::Col(ColCommand::Create(args)) => args.keys.settings(None),
             Self::Col(ColCommand::Restore(args)) => args.keys.settings(None),
             Self::Col(ColCommand::Clear(args)) => args.keys.settings(None),

@@ -29,14 +29,21 @@ impl Detail {
                 error,
                 tries,
                 delay,
-            } => vec![format!(
-                "{} {}: {}; attempt {} in {}",
-                self.paint.doubtful("retry:"),
-                clean(doing),
-                clean(error.message()),
-                tries + 1,
-                numbers::duration(*delay)
-            )],
+            } => {
+                let mut lines = vec![format!(
+                    "{} {}: {}; attempt {} in {}",
+                    self.paint.doubtful("retry:"),
+                    clean(doing),
+                    clean(error.message()),
+                    tries + 1,
+                    numbers::duration(*delay)
+                )];
+                // Before a job has started, the cause is often a wrong address, and the retries take minutes.
+                let hint = error.hint().filter(|_| *tries == 1 && run.kind.is_none());
+                let hint = hint.map(|it| clean(it.trim_end_matches(", then resume")));
+                lines.extend(hint.map(|it| format!("  {} {it}", self.paint.helpful("hint:"))));
+                lines
+            }
             Event::Reject { key, reason } if run.rejects <= SHOWN_REJECTS => {
                 vec![format!(
                     "{} {}: {}",

@@ -4,12 +4,15 @@
 use std::path::{Path, PathBuf};
 
 use super::Run;
+use crate::cli::flags::Command;
 use crate::cli::flags::backups::destination;
+use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::restore::{ChoiceFlags, is_path};
 use crate::cli::flags::values::expand_list;
 use crate::commands::{self, ArchiveChoice, ChosenArchives, RestorePoint, Scope, apart};
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::journal::StateDir;
+use crate::model::CollectionName;
 use crate::storage::Destination;
 
 impl Run {
@@ -19,6 +22,13 @@ impl Run {
         words: &[String],
         from: Option<&str>,
     ) -> Result<Vec<String>> {
+        let hint = self.hint_for_collections(words, from);
+        if let (Some(hint), None, [first, ..]) = (&hint, from, words) {
+            return Err(
+                Error::new(Kind::NotFound, format!("there is no archive `{first}`"))
+                    .with_hint(hint),
+            );
+        }
         let ids = words.iter().filter(|word| !is_path(word)).cloned();
         let ids: Vec<String> = ids.collect();
         let (Some(from), false) = (from, ids.is_empty()) else {
@@ -26,13 +36,30 @@ impl Run {
         };
         let session = self.looking_session()?;
         let from = destination(from)?;
-        let found = apart(move || commands::find_archives(&session, &from, &ids)).await?;
+        let found = apart(move || commands::find_archives(&session, &from, &ids)).await;
+        let found = found.map_err(|error| match hint {
+            Some(hint) if error.kind() == Kind::NotFound => error.with_hint(hint),
+            _ => error,
+        })?;
         let mut found = found.iter().map(|path| path.display().to_string());
         let path = |word: &String| match is_path(word) {
             true => Some(word.clone()),
             false => found.next(),
         };
         Ok(words.iter().filter_map(path).collect())
+    }
+
+    /// The hint for a restore that names collections in the place of archives.
+    fn hint_for_collections(&self, words: &[String], from: Option<&str>) -> Option<String> {
+        let is_collection = |word: &String| {
+            let is_archive =
+                word.contains("_full_") || word.contains("_diff_") || Path::new(word).exists();
+            !is_archive && CollectionName::parse(word).is_ok_and(|name| name.as_str() == word)
+        };
+        let is_restored = matches!(&self.line.command, Command::Col(ColCommand::Restore(args)) if args.files == words);
+        let place = from.map_or(" and --from with the folder of the archives", |_| "");
+        (is_restored && words.iter().all(is_collection))
+            .then(|| format!("for the last archive of a collection, add --latest{place}"))
     }
 
     /// The archives of these collections at `from`, or of all: those of `--run` or `--at`, or else the last complete ones.

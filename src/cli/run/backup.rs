@@ -1,8 +1,11 @@
 //! `col backup`.
 
+use std::time::{Duration, Instant};
+
 use crate::api::{BackupOptions, Differential, Limits, Request};
 use crate::archive::Format;
 use crate::cli::config::Purpose;
+use crate::cli::exit::ExitCode;
 use crate::cli::flags::backup::{
     ArchiveFlags, BackupArgs, Compare, Compression, DifferentialFlags, Format as FormatArg,
 };
@@ -10,9 +13,10 @@ use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, ChosenCollections, choose};
 use crate::cli::run::{Done, Run, pipes};
-use crate::commands::request::AccessOptions;
-use crate::commands::{BlockedUntil, Inactive, Labels};
+use crate::commands::request::{AccessOptions, KeptPeriods};
+use crate::commands::{self, BlockedUntil, Inactive, Labels};
 use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Reporter as _};
 use crate::format::Codec;
 use crate::model::Selector;
 
@@ -53,6 +57,10 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     } else {
         archive.folder()?
     };
+    let keep_periods = run.from_profile.periods;
+    if archive.keep_last.is_none() && keep_periods == KeptPeriods::default() {
+        archive.keep_tags.clear();
+    }
     let options = |name| BackupOptions {
         format: format(&archive),
         codec: codec(&archive),
@@ -74,9 +82,8 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
             .then_some(BlockedUntil::Read(args.block_writes_at_most)),
         delivery: archive.is_piped().then(pipes::to_output),
         keep_last: archive.keep_last,
-        keep_tags: archive
-            .keep_last
-            .map_or(Vec::new(), |_| archive.keep_tags.clone()),
+        keep_tags: archive.keep_tags.clone(),
+        keep_periods,
         differential,
         encrypt_to: encrypt_to.clone(),
         ..BackupOptions::new(name, &destination)
@@ -96,12 +103,31 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     });
     let access = AccessOptions { new_keys_to: None };
     request.access = args.with_access.then_some(access);
+    let began = Instant::now();
     let mut done = run.carry_out(&session, &ends, request).await?;
     if archive.is_piped() {
         run.release(destination).await?;
         done.archives.clear();
     }
+    if let Some(kept) = run.from_profile.keep_jobs
+        && done.code == ExitCode::DONE
+        && !args.dry_run
+        && let Err(error) = prune_jobs(run, kept.saturating_add(began.elapsed()))
+    {
+        run.screen
+            .event(&Event::Warning(&format!("old jobs are kept: {error}")));
+    }
     Ok(done)
+}
+
+/// A job that cannot be removed stays without a word; `status` and `jobs prune` report it.
+fn prune_jobs(run: &Run, older_than: Duration) -> Result<()> {
+    let state = run.jobs()?;
+    commands::prune_jobs(&state, older_than, false)?;
+    if let Some(checkpoint) = state.checkpoint() {
+        commands::delete_empty_logs(checkpoint)?;
+    }
+    Ok(())
 }
 
 fn differential(flags: &DifferentialFlags) -> Option<Differential> {

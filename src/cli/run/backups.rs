@@ -8,10 +8,10 @@ use super::super::render::render_table;
 use super::drill::{self, Drills, RequiredDrills};
 use super::{Done, GRACE, Run, keys, runs};
 use crate::archive::Outline;
-use crate::catalog::is_differential;
+use crate::catalog::{Policy, is_differential};
 use crate::cli::flags::backups::{
-    BackupsCheckArgs, BackupsCommand, BackupsLsArgs, BackupsPruneArgs, BackupsShowArgs, ScopeArgs,
-    destination,
+    BackupsCheckArgs, BackupsCommand, BackupsLsArgs, BackupsPruneArgs, BackupsRmArgs,
+    BackupsShowArgs, ScopeArgs, destination,
 };
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
@@ -35,6 +35,7 @@ pub(super) async fn run(run: &Run, command: &BackupsCommand) -> Result<Done> {
         BackupsCommand::Show(args) => show(run, args).await,
         BackupsCommand::Check(args) => check(run, args).await,
         BackupsCommand::Prune(args) => prune(run, args).await,
+        BackupsCommand::Rm(args) => remove(run, args).await,
         BackupsCommand::Drill(args) => drill::run(run, args).await,
         BackupsCommand::Rekey(args) => keys::rekey(run, args).await,
     }
@@ -361,19 +362,58 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     if args.dry_run {
         return show_fates(run, &plan);
     }
+    delete(run, &session, request, plan, args.force)
+        .await
+        .map(|_| Done::default())
+}
+
+async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
+    let session = run.plain_session(StateDir::look(&run.state_dir()?), GRACE)?;
+    let request = PruneRequest {
+        from: destination(&args.from)?,
+        scope: Scope::default(),
+        groups_of: Vec::new(),
+        policy: Policy {
+            tags: args.keep_tags.clone(),
+            ..Policy::default()
+        },
+    };
+    let (own, asked, id) = (session.clone(), request.clone(), args.id.clone());
+    let plan = apart(move || commands::plan_removal(&own, &asked, &id, Timestamp::now())).await?;
+    if args.dry_run {
+        return show_fates(run, &plan);
+    }
+    let pruned = delete(run, &session, request, plan, args.force).await?;
+    if pruned.deleted.is_empty() && pruned.by_others == 0 {
+        return Err(Error::new(
+            Kind::Failed,
+            format!("archive `{}` was not deleted", args.id),
+        ));
+    }
+    Ok(Done::default())
+}
+
+/// Asks, deletes, and prints the result.
+async fn delete(
+    run: &Run,
+    session: &Session,
+    request: PruneRequest,
+    plan: PrunePlan,
+    force: bool,
+) -> Result<PrunedArchives> {
     let count = plan.deleted().count();
-    if count > 0 && !args.force {
+    if count > 0 && !force {
         let question = question(&request, &plan);
         let wanted = format!("{} will be deleted.", counted(count as u64, "archive"));
-        run.asker(&session, false, &[])
+        run.asker(session, false, &[])
             .agree(&question, wanted, "--force")
             .await?;
     }
     run.show_needed(&plan);
     let judged = plan.verdicts.len();
-    let pruned = pruned(&session, request, plan).await?;
+    let pruned = pruned(session, request, plan).await?;
     run.show_pruned(&pruned, judged, true)?;
-    Ok(Done::default())
+    Ok(pruned)
 }
 
 async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {

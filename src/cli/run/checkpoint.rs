@@ -41,7 +41,7 @@ impl JobPlace {
             return Ok(());
         };
         let typed = line.command.place().and_then(|it| it.index_key.as_deref());
-        let starts_jobs = !matches!(line.command, Command::Jobs(_));
+        let starts_jobs = !matches!(line.command, Command::Jobs(_) | Command::Status(_));
         commands::use_index_key(checkpoint, typed.or(of_profile), starts_jobs)
     }
 

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::super::config::profile::ProfileSettings;
 use super::super::config::secrets::Credential;
 use super::super::config::{self, OfJob, Origin, Purpose, Request, Settings, Sourced, places};
 use crate::cli::flags::servers::TargetArgs;
@@ -155,7 +156,7 @@ pub(super) fn typed_server_flag(globals: &Globals) -> Option<&'static str> {
     typed.map(|(flag, _)| flag).next()
 }
 
-fn settings(
+pub(super) fn settings(
     globals: &Globals,
     environment: &Environment,
     purpose: Purpose,
@@ -195,15 +196,21 @@ pub(super) fn journal_store(environment: &Environment) -> Result<StoreKind> {
 pub(super) fn show(
     globals: &Globals,
     environment: &Environment,
-    is_append_only: bool,
+    profile: &ProfileSettings,
 ) -> Result<Vec<Vec<String>>> {
     let settings = settings(globals, environment, Purpose::Read, None)?;
     let mut rows = config::settings_rows(&settings, places(globals, environment).ok().as_ref());
-    if let Some(name) = settings.profile.map(|profile| profile.value)
-        && is_append_only
-    {
-        let origin = Origin::Profile(name).to_string();
-        rows.push(["append-only".to_owned(), "yes".to_owned(), origin]);
+    if let Some(name) = settings.profile.map(|profile| profile.value) {
+        if profile.append_only {
+            let origin = Origin::Profile(name.clone()).to_string();
+            rows.push(["append-only".to_owned(), "yes".to_owned(), origin]);
+        }
+        rows.extend(
+            profile
+                .backup
+                .iter()
+                .flat_map(|it| it.rows(&name, environment)),
+        );
     }
     Ok(rows.into_iter().map(Vec::from).collect())
 }

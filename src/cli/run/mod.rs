@@ -16,6 +16,8 @@ mod connect;
 mod connect_job;
 mod drill;
 mod ends;
+mod from_profile;
+mod init;
 mod jobs;
 mod keys;
 mod monitor;
@@ -28,6 +30,7 @@ mod runs;
 mod same_command;
 mod several;
 mod signals;
+mod status;
 mod surroundings;
 mod tools;
 
@@ -47,7 +50,8 @@ use super::output::ColorChoice;
 use super::screen::{Screen, Settings, Streams, end_early};
 use crate::cli::flags::job::{ResumeArgs, TuningArgs};
 use crate::cli::flags::keys::KeyCommand;
-use crate::cli::flags::{self, Command, CommandLine, Environment, Refusal, env_file};
+use crate::cli::flags::setup::ConfigCommand;
+use crate::cli::flags::{self, Command, CommandLine, Environment, Refusal, env_file, suggestions};
 use crate::cli::listeners::Ending;
 use crate::commands::{Endpoint, FIRST_LOOK, Session, Unfinished};
 use crate::engine::{self, Stop};
@@ -57,6 +61,7 @@ use crate::job::JobId;
 use crate::journal::StateDir;
 use checkpoint::JobPlace;
 use connect::Connected;
+use from_profile::FromProfile;
 use monitor::Monitor;
 use surroundings::Resumed;
 
@@ -83,14 +88,15 @@ impl From<Error> for Done {
 /// Runs the command line of this process.
 pub fn run() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
-    let mut environment = Environment::of_process();
+    let mut environment = Environment::of_process().with_files([]);
     if completion::answer(&words, &environment) {
         return ExitCode::DONE;
     }
     let prepared =
         signals::survive_large_files().and_then(|()| env_file::apply(&words, &environment));
+    let mut from_profile = FromProfile::default();
     let parsed = match prepared {
-        Ok(()) => CommandLine::parse(words.clone(), &environment),
+        Ok(()) => from_profile::parse(&words, &environment, &mut from_profile),
         Err(error) => Err(Refusal::Usage(error)),
     };
     let mut place = JobPlace::default();
@@ -99,7 +105,7 @@ pub fn run() -> ExitCode {
         surroundings::recall(&words, line, &place, &mut environment)
     });
     let code = match recalled {
-        Ok((line, resumed)) => run_line(line, environment, (resumed, place.clone())),
+        Ok((line, resumed)) => run_line(line, environment, from_profile, (resumed, place.clone())),
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
             let settings = Settings {
@@ -128,6 +134,7 @@ fn print_text(text: &str, code: ExitCode) -> ExitCode {
 fn run_line(
     line: CommandLine,
     environment: Environment,
+    from_profile: FromProfile,
     (resumed, place): (Resumed, JobPlace),
 ) -> ExitCode {
     let settings = line.output.settings(line.command.is_dry_run());
@@ -157,7 +164,12 @@ fn run_line(
     for from in line.given("from").into_iter().flatten() {
         screen.names.set_destination(&from.to_string_lossy());
     }
-    for warning in &resumed.warnings {
+    let unknown = suggestions::about_variables(&environment);
+    for warning in unknown
+        .iter()
+        .chain(&from_profile.warnings)
+        .chain(&resumed.warnings)
+    {
         screen.event(&Event::Warning(warning));
     }
     // The command reports a mistake in the profile when it needs the profile.
@@ -182,7 +194,7 @@ fn run_line(
     };
     let run = Run {
         line,
-        profile,
+        from_profile,
         environment,
         screen: screen.clone(),
         gave_up: Arc::default(),
@@ -237,8 +249,7 @@ fn read_profile(
 /// One run of the program.
 pub(super) struct Run {
     line: CommandLine,
-    /// `None` if it cannot be read.
-    profile: Option<ProfileSettings>,
+    from_profile: FromProfile,
     environment: Environment,
     screen: Arc<Screen>,
     /// Notified at the end of the grace period after a signal.
@@ -285,14 +296,19 @@ impl Run {
     }
 
     async fn command(&self) -> Result<Done> {
-        self.load_keys()?;
+        // `config init` tries the keys together with everything else.
+        if !matches!(self.line.command, Command::Config(_)) {
+            self.load_keys()?;
+        }
         self.fetch_jobs()?;
         match &self.line.command {
             Command::Col(command) => collections::run(self, command).await,
             Command::Backups(command) => backups::run(self, command).await,
             Command::Jobs(command) => jobs::run(self, command).await,
             Command::Health => tools::health(self).await,
-            Command::Config(_) => tools::show_config(self),
+            Command::Status(args) => status::run(self, args).await,
+            Command::Config(ConfigCommand::Show) => tools::show_config(self),
+            Command::Config(ConfigCommand::Init(args)) => init::run(self, args).await,
             Command::Completions(args) => tools::completions(self, args),
             Command::Man(args) => tools::manual(self, args),
             Command::Sandbox(args) => tools::sandbox(self, args).await,
@@ -302,8 +318,7 @@ impl Run {
     }
 
     fn profile(&self) -> Result<ProfileSettings> {
-        let again = || read_profile(&self.line, &self.environment, &self.resumed);
-        self.profile.clone().map_or_else(again, Ok)
+        read_profile(&self.line, &self.environment, &self.resumed)
     }
 
     fn connect(&self, purpose: Purpose) -> Result<Connected> {

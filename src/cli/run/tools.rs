@@ -28,11 +28,7 @@ pub(super) async fn health(run: &Run) -> Result<Done> {
 }
 
 pub(super) fn show_config(run: &Run) -> Result<Done> {
-    let rows = connect::show(
-        &run.line.globals,
-        &run.environment,
-        run.profile()?.append_only,
-    )?;
+    let rows = connect::show(&run.line.globals, &run.environment, &run.profile()?)?;
     let rows = rows
         .into_iter()
         .map(|row| row.into_iter().map(Value::from).collect())

@@ -53,6 +53,7 @@ use member::Member;
 use plan::{alias, plan};
 use request::first;
 pub(super) use request::with_noted_wishes;
+pub(super) use sync::lag::StandbyLag;
 pub(super) use sync::repaired::RepairedStandby;
 use verb::Copy;
 

@@ -17,6 +17,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::model::Selector;
+use crate::storage::Storage;
 
 /// The last good archive of a collection.
 #[derive(Clone, Debug)]
@@ -63,11 +64,6 @@ pub(crate) fn check_collections(
 ) -> Result<Vec<CheckedCollection>> {
     let storage = open(from, &session.context().policy)?;
     let runs = Runs::read(session, &*storage, scope.cluster.as_deref())?;
-    let is_recent = |start: Timestamp| {
-        let age = now.duration_since(start);
-        !is_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
-    };
-    let over = runs_that_are_over(session, &runs, is_recent);
     let mut listing = Listing::read(&storage)?;
     listing.warn(session);
     if listing.archives.is_empty() && runs.0.is_empty() && scope.collections.is_empty() {
@@ -95,16 +91,51 @@ pub(crate) fn check_collections(
         group.warn_of_sources(session);
         group.warn_of_losses(session);
     }
+    let all = judge_collections(
+        session,
+        &*storage,
+        &runs,
+        listing.archives,
+        &selector,
+        max_age,
+        now,
+    )?;
+    if all.is_empty() {
+        return Err(
+            Error::new(Kind::Difference, "no collection is left to check")
+                .with_hint("run `elysiactl backups ls` for a list of archives"),
+        );
+    }
+    Ok(all)
+}
+
+pub(super) fn is_recent(start: Timestamp, max_age: Duration, now: Timestamp) -> bool {
+    let age = now.duration_since(start);
+    !is_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
+}
+
+/// Judges the collections of these archives, and the selected ones that the runs were to save.
+pub(super) fn judge_collections(
+    session: &Session,
+    storage: &dyn Storage,
+    runs: &Runs,
+    archives: Vec<Archived>,
+    selector: &Selector,
+    max_age: Duration,
+    now: Timestamp,
+) -> Result<Vec<CheckedCollection>> {
+    let is_recent = |start| is_recent(start, max_age, now);
+    let over = runs_that_are_over(session, runs, is_recent);
     let mut damage = BTreeMap::new();
     for run in current(over.iter().copied(), |_| true) {
-        match run.check_attachments(&*storage) {
+        match run.check_attachments(storage) {
             Err(error) if error.kind() == Kind::Difference => {
                 drop(damage.insert(&run.id, error.to_string()))
             }
             checked => checked?,
         }
     }
-    let mut all = good_archives(listing.archives);
+    let mut all = good_archives(archives);
     for run in current(runs.whole(), |_| true) {
         // The archives of an old run may have been retired.
         let is_expected = |it: &&RunMember| it.archive.is_none() || is_recent(run.started);
@@ -115,12 +146,6 @@ pub(crate) fn check_collections(
             }
         }
     }
-    if all.is_empty() {
-        return Err(
-            Error::new(Kind::Difference, "no collection is left to check")
-                .with_hint("run `elysiactl backups ls` for a list of archives"),
-        );
-    }
     let judge = |((collection, cluster), mut archives): ((String, String), Vec<Archived>)| {
         // An archive from the future does not hide a recent one.
         let recent = archives
@@ -130,7 +155,7 @@ pub(crate) fn check_collections(
         let last = archives.pop();
         let entry = last.as_ref().map(|it| &it.entry);
         if let Some(entry) = entry {
-            warn_if_vanished(session, &runs, entry);
+            warn_if_vanished(session, runs, entry);
         }
         let meant = over
             .iter()

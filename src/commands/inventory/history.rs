@@ -192,15 +192,22 @@ impl<'a> GroupHistory<'a> {
         )
     }
 
-    pub fn warn_of_losses(&self, session: &Session) {
-        for it in self.held_losses() {
+    /// The losses that hold an archive, each with the command that accepts it.
+    pub fn shrinkages(&self) -> Vec<(Shrinkage, String)> {
+        let describe = |it: LossAmong| {
             let shrinkage = Shrinkage {
                 later: self.entry(it.places[it.loss.proof]).clone(),
                 earlier: self.entry(it.before()).clone(),
             };
+            (shrinkage, self.accept_command(it.before()))
+        };
+        self.held_losses().into_iter().map(describe).collect()
+    }
+
+    pub fn warn_of_losses(&self, session: &Session) {
+        for (shrinkage, accept) in self.shrinkages() {
             session.warn(&format!(
-                "{shrinkage}; that archive is kept until you run `{}`",
-                self.accept_command(it.before())
+                "{shrinkage}; that archive is kept until you run `{accept}`"
             ));
         }
     }

@@ -11,6 +11,7 @@ mod fresh;
 mod history;
 pub(super) mod listing;
 pub(super) mod new_archives;
+mod overview;
 mod protected;
 mod prune;
 pub(super) mod reading;
@@ -40,8 +41,9 @@ pub use fresh::{Freshness, check_fresh};
 pub(crate) use history::accept_losses;
 pub(crate) use listing::list_drills;
 pub use listing::{Listing, find_archives, find_exactly, list_archives, show_archive};
-pub(crate) use prune::plan_retirement;
+pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
+pub(crate) use prune::{plan_removal, plan_retirement};
 pub(crate) use rekey::rekey;
 pub(crate) use runs::{ListedRun, Remains, list_runs};
 

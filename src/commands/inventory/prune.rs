@@ -14,7 +14,7 @@ use crate::commands::inventory::listing::{Listing, in_parallel};
 use crate::commands::inventory::runs::prune_runs;
 use crate::commands::inventory::{Scope, open, protected};
 use crate::commands::session::Session;
-use crate::error::{IoContext as _, Result};
+use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::{Storage, is_locked, old_revisions};
 
 /// What `backups prune` was asked for.
@@ -94,6 +94,52 @@ pub(crate) fn plan_retirement(
     plan(session, request, None, now)
 }
 
+/// Plans to delete only the archive that a user names. Refuses one that a prune with the policy of `request` must keep.
+pub(crate) fn plan_removal(
+    session: &Session,
+    request: &PruneRequest,
+    wanted: &str,
+    now: Timestamp,
+) -> Result<PrunePlan> {
+    let storage = open(&request.from, &session.context().policy)?;
+    let mut listing = Listing::read(&storage)?;
+    listing.warn(session);
+    let named = listing.find(session, wanted)?.clone();
+    listing
+        .archives
+        .retain(|it| it.entry.group() == named.entry.group());
+    let is_replaced =
+        !named.status().is_good() && listing.archives.iter().any(|it| it.status().is_good());
+    let mut fates = by_policy(session, &*storage, Some(&request.policy), &listing, now);
+    for (archived, fate) in listing.archives.iter().zip(&mut fates) {
+        if *archived != named {
+            *fate = Fate::Kept(Vec::new());
+        } else if is_replaced && *fate == Fate::Kept(vec![Reason::Newest]) {
+            *fate = Fate::Deleted;
+        }
+    }
+    let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
+    let why = match verdicts
+        .iter()
+        .find(|it| it.archived == named)
+        .map(|it| &it.fate)
+    {
+        Some(Fate::Needed(why)) => why.as_str(),
+        Some(Fate::Renamed) => "somebody has renamed or copied it",
+        Some(Fate::Kept(why)) if why.contains(&Reason::Tag) => "it has a tag that is kept",
+        Some(Fate::Kept(_)) => "it is the last complete or the last verified one",
+        Some(Fate::Deleted) | None => {
+            storage.check_permitted()?;
+            return Ok(PrunePlan {
+                verdicts,
+                leftovers: Vec::new(),
+            });
+        }
+    };
+    let message = format!("archive `{}` is protected: {why}", named.entry.file);
+    Err(Error::new(Kind::Usage, message).with_kept("nothing was deleted"))
+}
+
 fn plan(
     session: &Session,
     request: &PruneRequest,
@@ -129,7 +175,8 @@ fn plan(
             session.warn(&format!("--keep-tag `{tag}` matches no archive"));
         }
     }
-    let verdicts = judge(session, &*storage, request, policy, listing, now)?;
+    let fates = by_policy(session, &*storage, policy, &listing, now);
+    let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
     }
@@ -139,14 +186,14 @@ fn plan(
     })
 }
 
-fn judge(
+/// The fate of each archive by the policy and by the history of its group.
+fn by_policy(
     session: &Session,
     storage: &dyn Storage,
-    request: &PruneRequest,
     policy: Option<&Policy>,
-    listing: Listing,
+    listing: &Listing,
     now: Timestamp,
-) -> Result<Vec<Verdict>> {
+) -> Vec<Fate> {
     let unjudged = |it: &Archived| {
         if it.entry.has_given_name() {
             Fate::Deleted
@@ -156,11 +203,11 @@ fn judge(
     };
     let mut fates: Vec<Fate> = listing.archives.iter().map(unjudged).collect();
     if let Some(policy) = policy {
-        for group in GroupHistory::all(&listing, storage, now) {
+        for group in GroupHistory::all(listing, storage, now) {
             group.warn_of_sources(session);
             let mut held = group.held(session);
             for places in group.of_each_source() {
-                keep_by_policy(&listing, &places, policy, &mut fates);
+                keep_by_policy(listing, &places, policy, &mut fates);
                 held.extend(protected::for_their_keys(
                     &listing.archives,
                     &places,
@@ -174,6 +221,18 @@ fn judge(
             }
         }
     }
+    fates
+}
+
+/// Also keeps what is in use, locked, or the base of an archive that stays.
+fn keep_needed(
+    session: &Session,
+    storage: &dyn Storage,
+    request: &PruneRequest,
+    mut fates: Vec<Fate>,
+    listing: Listing,
+    now: Timestamp,
+) -> Result<Vec<Verdict>> {
     let Listing {
         archives,
         outlines,

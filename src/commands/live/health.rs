@@ -1,11 +1,12 @@
-//! `health`: checks REST, readiness, gRPC and the nodes, within seconds.
+//! `health`: checks REST, readiness, gRPC, the nodes and the shards, within seconds.
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
-use crate::commands::live::lookup;
+use crate::commands::live::{lookup, read_only};
 use crate::commands::session::Session;
+use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::weaviate::{Client, Connection, Role, Transport};
@@ -24,12 +25,13 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
         Some(_) => LIMIT,
         None => LIMIT.saturating_sub(began.elapsed()).max(LEAST),
     };
-    let (is_ready, grpc, nodes) = tokio::join!(
+    let (is_ready, grpc, nodes, shards) = tokio::join!(
         in_time(left, "the readiness check", async {
             Ok(client.is_ready().await)
         }),
         in_time(left, "gRPC", client.reach_grpc(None)),
         in_time(left, "the list of nodes", client.nodes()),
+        in_time(left, "the list of shards", read_only::shards(&client)),
     );
     let (is_ready, nodes) = (is_ready?, nodes?);
     let mut plan = Plan::new("health");
@@ -49,6 +51,21 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
         members.insert(node, Value::from(status));
     }
     plan.member("nodes", members);
+    let words = match &shards {
+        Ok(all) if all.is_empty() => None,
+        Ok(all) => {
+            let count = counted(all.values().map(|it| it.len() as u64).sum(), "shard");
+            let names = some_of(&Vec::from_iter(all.keys().map(String::as_str)));
+            Some(format!(
+                "{count} of {names}; the server's disk may be full, and `elysiactl status` has the remedy"
+            ))
+        }
+        Err(error) => Some(format!("unknown: {error}")),
+    };
+    if let Some(words) = words {
+        plan.words("read-only", words);
+    }
+    plan.member("read_only_shards", json!(shards.ok()));
     match is_ready {
         true => Ok(plan),
         false => Err(Error::new(

@@ -289,7 +289,9 @@ async fn missing(session: &Session, client: &Client, name: &CollectionName) -> E
         .run("list collections", || client.collections())
         .await
         .unwrap_or_default();
-    let names: Vec<CollectionName> = there.iter().flat_map(Definition::name).collect();
+    // A command that changes or deletes must not be led to another collection.
+    let offered = there.iter().filter(|_| client.role() == Role::Source);
+    let names: Vec<CollectionName> = offered.flat_map(Definition::name).collect();
     let message = format!("there is no collection `{name}` at {}", client.address());
     Error::new(Kind::NotFound, message).with_hint(hint_for(name.as_str(), &names))
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Format;
+use crate::catalog::Policy;
 use crate::commands::live::source::Inactive;
 use crate::commands::session::pipes::Delivery;
 use crate::commands::session::subset::Subset;
@@ -58,12 +59,25 @@ pub struct BackupOptions {
     /// `keep_last` deletes no archive with one of these tags.
     #[serde(default)]
     pub keep_tags: Vec<String>,
+    /// Further rules beside `keep_last`.
+    #[serde(default)]
+    pub(crate) keep_periods: KeptPeriods,
     /// Set to store only what differs from the last base. Needs a folder format.
     #[serde(default)]
     pub differential: Option<Differential>,
     /// Set to encrypt the archive. Needs a folder format.
     #[serde(default)]
     pub(crate) encrypt_to: Option<EncryptTo>,
+}
+
+/// The rules of a [`Policy`] that go by the calendar.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeptPeriods {
+    pub daily: u32,
+    pub weekly: u32,
+    pub monthly: u32,
+    pub yearly: u32,
+    pub within: Duration,
 }
 
 /// How a differential backup is made.
@@ -115,9 +129,31 @@ impl BackupOptions {
             delivery: None,
             keep_last: None,
             keep_tags: Vec::new(),
+            keep_periods: KeptPeriods::default(),
             differential: None,
             encrypt_to: None,
         }
+    }
+
+    /// What is kept after the backup; `None` if nothing is deleted.
+    pub(crate) fn retention(&self) -> Option<Policy> {
+        let KeptPeriods {
+            daily,
+            weekly,
+            monthly,
+            yearly,
+            within,
+        } = self.keep_periods;
+        let has_rule = self.keep_last.is_some() || self.keep_periods != KeptPeriods::default();
+        has_rule.then(|| Policy {
+            last: self.keep_last.map_or(0, NonZeroU32::get),
+            daily,
+            weekly,
+            monthly,
+            yearly,
+            within,
+            tags: self.keep_tags.clone(),
+        })
     }
 
     /// True if less than the whole collection is asked for.

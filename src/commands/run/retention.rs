@@ -1,12 +1,10 @@
 //! `--keep-last`: deletes older archives after a backup.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU32;
-use std::path::Path;
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Policy};
+use crate::catalog;
 use crate::commands::backup::put_beside_archive;
 use crate::commands::inventory::{
     PrunePlan, PruneRequest, PrunedArchives, Scope, plan_prune, prune,
@@ -31,31 +29,31 @@ pub(super) fn mark_repeats(session: &Session, run: &RunState) -> Result<()> {
 
 /// Prunes the groups of the archives that were made without any problem.
 pub(super) async fn keep_last(session: &Session, all: &[BackupOptions], outcomes: &mut Outcomes) {
-    let mut by_rule: BTreeMap<(&Path, NonZeroU32, &[String]), Vec<String>> = BTreeMap::new();
+    let mut requests: Vec<PruneRequest> = Vec::new();
     for (name, outcome) in outcomes
         .finished()
         .filter(|(_, outcome)| outcome.exit_code == 0)
     {
         let archive = outcome.archive.as_ref().and_then(|path| path.file_name());
         if let Some(options) = all.iter().find(|it| it.collection.as_str() == name)
-            && let (Some(last), Some(archive)) = (options.keep_last, archive)
+            && let (Some(policy), Some(archive)) = (options.retention(), archive)
         {
-            let rule = (options.destination.as_path(), last, &options.keep_tags[..]);
-            let archives = by_rule.entry(rule).or_default();
-            archives.push(archive.to_string_lossy().into_owned());
+            let (from, archive) = (&options.destination, archive.to_string_lossy().into_owned());
+            match requests
+                .iter_mut()
+                .find(|it| it.from == *from && it.policy == policy)
+            {
+                Some(request) => request.groups_of.push(archive),
+                None => requests.push(PruneRequest {
+                    from: from.clone(),
+                    scope: Scope::default(),
+                    groups_of: vec![archive],
+                    policy,
+                }),
+            }
         }
     }
-    for ((from, last, tags), groups_of) in by_rule {
-        let request = PruneRequest {
-            from: from.to_owned(),
-            scope: Scope::default(),
-            groups_of,
-            policy: Policy {
-                last: last.get(),
-                tags: tags.to_vec(),
-                ..Policy::default()
-            },
-        };
+    for request in requests {
         match plan_and_prune(session.clone(), request).await {
             Ok(pruned) => outcomes.pruned.push(pruned),
             Err(error) => {

@@ -5,10 +5,16 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use crate::cli::flags::job::TuningArgs;
-pub use crate::cli::flags::tools::{
-    CompletionsArgs, ConfigCommand, DemoArgs, ManArgs, SandboxArgs,
-};
+pub use crate::cli::flags::tools::{CompletionsArgs, DemoArgs, ManArgs, SandboxArgs};
 use crate::cli::flags::values;
+
+/// Commands for settings.
+#[derive(Subcommand, Clone, Debug)]
+pub enum ConfigCommand {
+    /// Show each setting with its value and origin; secrets are not shown
+    #[command(after_help = "Example:\n  elysiactl config show --profile prod")]
+    Show,
+}
 
 /// Commands for jobs.
 #[derive(Subcommand, Clone, Debug)]

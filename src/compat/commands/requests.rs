@@ -80,6 +80,7 @@ impl BackupRequest {
             delivery: self.delivery.clone(),
             keep_last: self.keep_last,
             keep_tags: Vec::new(),
+            keep_periods: Default::default(),
         }
     }
 }

@@ -101,6 +101,35 @@ impl Client {
         Ok(shards)
     }
 
+    /// The collection and the name of each read-only replica; `None` if the nodes show this key no shards.
+    pub(crate) async fn read_only_on_nodes(&self) -> Result<Option<Vec<(String, String)>>> {
+        #[derive(Default, Deserialize)]
+        #[serde(default, rename_all = "camelCase")]
+        struct Shard {
+            class: String,
+            name: String,
+            vector_indexing_status: String,
+        }
+        #[derive(Deserialize)]
+        struct Node {
+            shards: Option<Vec<Shard>>,
+        }
+        #[derive(Deserialize)]
+        struct Nodes {
+            nodes: Vec<Node>,
+        }
+        let reply = match self.get("nodes?output=verbose").await {
+            Ok(reply) if reply.status.is_success() => reply,
+            Err(error) if error.is_transient() => return Err(error),
+            _ => return Ok(None),
+        };
+        let Nodes { nodes } = self.parse("list nodes", &reply)?;
+        let mut all = Vec::from_iter(nodes.into_iter().filter_map(|it| it.shards).flatten());
+        let is_told = all.iter().any(|it| !it.vector_indexing_status.is_empty());
+        all.retain(|it| it.vector_indexing_status == READ_ONLY);
+        Ok(is_told.then(|| all.into_iter().map(|it| (it.class, it.name)).collect()))
+    }
+
     /// True while a replica has vectors that are not in its index yet.
     pub(crate) async fn is_indexing(&self, name: &CollectionName) -> Result<bool> {
         let listed = self.listed_shards(name).await?;

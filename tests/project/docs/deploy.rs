@@ -77,6 +77,12 @@ fn every_command_line_in_deploy_is_valid() {
                 args::command().try_get_matches_from(&line).unwrap();
                 continue;
             }
+            // The profile completes these; `recipes` runs them with it.
+            if path.ends_with("backup.service") || path.contains("/base/") || path.contains("/s3/")
+            {
+                files.insert(path.clone());
+                continue;
+            }
             match args::parse(line.clone(), &Environment::default()) {
                 Err(args::Refusal::Usage(error)) => panic!("{path}: {line:?}: {error}"),
                 _ => files.insert(path.clone()),

@@ -24,6 +24,8 @@ struct Recipe {
     most_starts: usize,
     /// False if each start has an empty state folder, as a pod without a volume has.
     keeps_state: bool,
+    /// The text of its config.toml.
+    profile: String,
 }
 
 fn read(path: &str) -> String {
@@ -38,11 +40,18 @@ fn after<'a>(text: &'a str, start: &str) -> &'a str {
     found.unwrap_or_else(|| panic!("no line starts with `{start}`"))
 }
 
+/// A shipped profile, with its archives in the home folder.
+fn profile(path: &str) -> String {
+    let text = read(path);
+    text.replace(after(&text, "output = "), "\"~/backups\"")
+}
+
 fn once(line: &str) -> Recipe {
     Recipe {
         line: line.to_owned(),
         restarts_after: Vec::new(),
         most_starts: 1,
+        profile: String::new(),
         keeps_state: true,
     }
 }
@@ -60,6 +69,7 @@ fn pods(job: &str, limit: &str) -> Recipe {
         line: container_line(job),
         restarts_after: serde_json::from_str(after(job, "values: ")).unwrap(),
         most_starts: after(job, limit).parse::<usize>().unwrap() + 1,
+        profile: profile("deploy/kubernetes/base/config.toml"),
         keeps_state: job.contains("persistentVolumeClaim:"),
     }
 }
@@ -121,6 +131,8 @@ impl Recipe {
 
     fn survives_nights_with_failures(&self) {
         let world = world();
+        std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+        std::fs::write(world.at("config/elysiactl/config.toml"), &self.profile).unwrap();
         let faults = world.sandbox.faults();
         let archives = |collection: &str| {
             let listed = world.run(&format!("backups ls {collection} --json"));
@@ -201,6 +213,7 @@ fn the_systemd_unit() {
         line: after(&unit, "ExecStart=/usr/bin/").to_owned(),
         restarts_after: (1..=255).filter(|code| !last.contains(code)).collect(),
         most_starts,
+        profile: profile("deploy/systemd/config.toml"),
         keeps_state: true,
     }
     .survives_nights_with_failures();

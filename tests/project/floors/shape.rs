@@ -5,7 +5,7 @@ use crate::floors::product;
 use crate::floors::source::Source;
 
 /// The rooms of `commands`, from the bottom.
-const COMMANDS: [&str; 18] = [
+const COMMANDS: [&str; 19] = [
     "session",
     "listing",
     "live",
@@ -23,6 +23,7 @@ const COMMANDS: [&str; 18] = [
     "check",
     "collections",
     "run",
+    "status",
     "demo",
 ];
 

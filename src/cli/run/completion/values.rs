@@ -52,7 +52,7 @@ fn kind(path: &str, id: &str) -> Option<Kind> {
         ("col copy", "ends") | ("col diff", "one" | "two") => Some(Kind::Ends),
         ("jobs resume" | "jobs cancel", "id") => Some(Kind::UnfinishedJobs),
         (path, "id") if path.starts_with("jobs ") => Some(Kind::Jobs),
-        ("backups show", "id") => Some(Kind::Archives),
+        ("backups show" | "backups rm", "id") => Some(Kind::Archives),
         ("col restore" | "col verify" | "col create", "files" | "file") => Some(Kind::Files),
         (path, "collections") if path.starts_with("backups ") => Some(Kind::Archived),
         _ => None,

@@ -6,6 +6,7 @@
 
 mod activation;
 mod apply;
+pub(super) mod lag;
 pub(super) mod leftover;
 mod lifetimes;
 mod losses;

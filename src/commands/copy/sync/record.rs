@@ -43,7 +43,7 @@ pub(super) struct About {
     pub source_address: String,
     pub standby_address: String,
     /// What decides the contents of the standby.
-    settings: Identity,
+    pub settings: Identity,
     /// The source to which its versions belong.
     pub source_definition: Definition,
     pub source_shards: Vec<String>,
@@ -102,7 +102,7 @@ impl About {
     }
 
     /// `None` if the folder has no record.
-    fn read(folder: &StandbyFolder) -> Result<Option<Self>> {
+    pub fn read(folder: &StandbyFolder) -> Result<Option<Self>> {
         let Some(text) = folder.read()? else {
             return Ok(None);
         };

@@ -1,0 +1,161 @@
+//! `[profile.NAME.backup]`: its keys, and the values that each may have. A key has the name of its flag.
+
+use std::collections::BTreeMap;
+
+use clap::ValueEnum as _;
+use toml::Value;
+
+use super::Origin;
+use crate::cli::flags::backup::Format;
+use crate::cli::flags::{Environment, values, variable_of};
+
+/// What a value looks like.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shape {
+    Place,
+    Text,
+    List,
+    Switch,
+    Count,
+    Time,
+    Format,
+}
+
+pub(super) const KEYS: [(&str, Shape); 25] = [
+    ("output", Shape::Place),
+    ("collections", Shape::List),
+    ("exclude", Shape::List),
+    ("cluster_label", Shape::Text),
+    ("format", Shape::Format),
+    ("differential", Shape::Switch),
+    ("full_every", Shape::Time),
+    ("activate_tenants", Shape::Switch),
+    ("skip_inactive", Shape::Switch),
+    ("with_access", Shape::Switch),
+    ("verify", Shape::Switch),
+    ("resume", Shape::Switch),
+    ("resume_within", Shape::Time),
+    ("metrics_file", Shape::Place),
+    ("keep_last", Shape::Count),
+    ("keep_daily", Shape::Count),
+    ("keep_weekly", Shape::Count),
+    ("keep_monthly", Shape::Count),
+    ("keep_yearly", Shape::Count),
+    ("keep_within", Shape::Time),
+    ("keep_tags", Shape::List),
+    ("max_age", Shape::Time),
+    ("max_drill_age", Shape::Time),
+    ("max_lag", Shape::Time),
+    ("keep_jobs", Shape::Time),
+];
+
+/// The rules of retention, of which each one alone lets archives go.
+pub(crate) const RULES: &str =
+    "keep_last keep_daily keep_weekly keep_monthly keep_yearly keep_within";
+
+impl Shape {
+    /// The value as the words of a flag; `None` if it has another shape.
+    pub fn words(self, value: &Value) -> Option<Vec<String>> {
+        let word = match (self, value) {
+            (Shape::List, Value::Array(all)) => {
+                return all.iter().map(|it| Shape::Text.words(it)?.pop()).collect();
+            }
+            (Shape::Switch, Value::Boolean(is_on)) => is_on.to_string(),
+            (Shape::Count, Value::Integer(count)) => {
+                values::at_least_one(&count.to_string()).ok()?.to_string()
+            }
+            (Shape::Time, Value::String(text)) if values::positive_duration(text).is_ok() => {
+                text.clone()
+            }
+            (Shape::Format, Value::String(text)) if Format::from_str(text, false).is_ok() => {
+                text.clone()
+            }
+            (Shape::Place | Shape::Text | Shape::List, Value::String(text)) => text.clone(),
+            _ => return None,
+        };
+        (!word.trim().is_empty()).then(|| vec![word])
+    }
+
+    pub fn expected(self) -> &'static str {
+        match self {
+            Shape::Place | Shape::Text => "a string that is not empty",
+            Shape::List => "a string or a list of strings",
+            Shape::Switch => "true or false",
+            Shape::Count => "a number of at least 1",
+            Shape::Time => "a time such as \"26h\"",
+            Shape::Format => "\"json\", \"jsonl\" or \"parquet\"",
+        }
+    }
+}
+
+/// The flag of a key, without its hyphens.
+pub(crate) fn flag_of(key: &str) -> String {
+    match key {
+        "keep_tags" => "keep-tag".to_owned(),
+        "keep_jobs" => "older-than".to_owned(),
+        key => key.replace('_', "-"),
+    }
+}
+
+/// The words of each key that is set. Paths are absolute.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BackupTable(pub(super) BTreeMap<&'static str, Vec<String>>);
+
+impl BackupTable {
+    pub fn words(&self, key: &str) -> &[String] {
+        self.0.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn text(&self, key: &str) -> Option<&str> {
+        self.words(key).first().map(String::as_str)
+    }
+
+    pub fn is_on(&self, key: &str) -> bool {
+        self.text(key) == Some("true")
+    }
+
+    pub fn has_retention(&self) -> bool {
+        RULES.split(' ').any(|key| self.0.contains_key(key))
+    }
+
+    /// What is wrong with the table as a whole, and the remedy.
+    pub(super) fn mistake(&self) -> Option<(&'static str, &'static str)> {
+        Some(if self.text("output").is_none() {
+            (
+                "has no `output`",
+                "set it to the folder or the address of the archives",
+            )
+        } else if self.0.get("collections").is_some_and(Vec::is_empty) {
+            (
+                "has an empty list of `collections`",
+                "leave the key out for all collections",
+            )
+        } else if self.is_on("activate_tenants") && self.is_on("skip_inactive") {
+            (
+                "has both `activate_tenants` and `skip_inactive`",
+                "keep one of them",
+            )
+        } else if self.text("keep_tags").is_some() && !self.has_retention() {
+            (
+                "has `keep_tags`, but no rule for the other archives",
+                "add `keep_last`",
+            )
+        } else {
+            return None;
+        })
+    }
+
+    /// One row for each key that is set: name, value, origin.
+    pub fn rows(&self, profile: &str, environment: &Environment) -> Vec<[String; 3]> {
+        let row = |key: &str| {
+            let (own, variable) = (self.0.get(key)?, variable_of(&flag_of(key)));
+            let (value, origin) = match environment.get(&variable).filter(|_| key != "collections")
+            {
+                Some(value) => (value.to_owned(), Origin::Environment(variable)),
+                None => (own.join(", "), Origin::Profile(profile.to_owned())),
+            };
+            Some([format!("backup.{key}"), value, origin.to_string()])
+        };
+        KEYS.iter().filter_map(|(key, _)| row(key)).collect()
+    }
+}

@@ -1,0 +1,127 @@
+//! A command line that may still lack what it requires, so that a profile can complete it.
+
+use std::ffi::OsString;
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Command};
+
+use super::Environment;
+use super::environment::{conflict, ignores_variable, is_true, leaf, variable_of};
+
+/// Flags are named without their hyphens.
+pub(crate) struct Draft<'a> {
+    /// The command, such as `col backup`.
+    pub path: String,
+    command: Command,
+    typed: ArgMatches,
+    environment: &'a Environment,
+    flags: Vec<OsString>,
+    /// `--` and the words after it.
+    rest: Vec<OsString>,
+}
+
+impl<'a> Draft<'a> {
+    /// `None` if the words ask for help.
+    pub fn of(words: &[OsString], environment: &'a Environment) -> Option<Self> {
+        let mut program = super::command().ignore_errors(true);
+        program.build();
+        let matches = program.try_get_matches_from_mut(words).ok()?;
+        let below = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
+        let (command, typed) = leaf(&program, &matches);
+        let end = words.iter().position(|word| word == "--");
+        let (flags, rest) = words.split_at(end.unwrap_or(words.len()));
+        Some(Draft {
+            path: Vec::from_iter(below.map(|(name, _)| name)).join(" "),
+            command: command.clone(),
+            typed: typed.clone(),
+            environment,
+            flags: flags.to_vec(),
+            rest: rest.to_vec(),
+        })
+    }
+
+    fn arg(&self, flag: &str) -> Option<&Arg> {
+        self.command
+            .get_arguments()
+            .find(|it| it.get_long() == Some(flag))
+    }
+
+    fn typed_values(&self, arg: &Arg) -> Vec<String> {
+        let id = arg.get_id().as_str();
+        if self.typed.value_source(id) != Some(ValueSource::CommandLine) {
+            return Vec::new();
+        }
+        let values = self.typed.get_raw(id).into_iter().flatten();
+        values.map(|it| it.to_string_lossy().into_owned()).collect()
+    }
+
+    /// The typed words that are no flags.
+    pub fn names(&self) -> Vec<String> {
+        self.command
+            .get_positionals()
+            .flat_map(|it| self.typed_values(it))
+            .collect()
+    }
+
+    pub fn is_typed(&self, flag: &str) -> bool {
+        self.arg(flag)
+            .is_some_and(|it| !self.typed_values(it).is_empty())
+    }
+
+    /// The value that is typed, or else that of the variable.
+    pub fn value(&self, flag: &str) -> Option<String> {
+        let variable = self.environment.get(&variable_of(flag));
+        let variable = variable.filter(|_| !ignores_variable(&self.path, flag));
+        self.typed_values(self.arg(flag)?)
+            .pop()
+            .or(variable.map(str::to_owned))
+    }
+
+    /// True if the flag is typed, set by its variable, or added.
+    pub fn has(&self, flag: &str) -> bool {
+        let takes_values = self
+            .arg(flag)
+            .is_some_and(|it| it.get_action().takes_values());
+        self.flags.contains(&format!("--{flag}").into())
+            || self
+                .value(flag)
+                .is_some_and(|it| takes_values || is_true(&it))
+    }
+
+    /// Adds a flag of this command, unless it or one that excludes it is given. A switch takes `true` or `false`.
+    pub fn add(&mut self, flag: &str, values: &[String]) {
+        let Some(arg) = self.arg(flag).filter(|_| !self.is_typed(flag)) else {
+            return;
+        };
+        let excludes = |other: &Arg| {
+            other.get_long().is_some_and(|it| self.has(it)) && conflict(&self.command, arg, other)
+        };
+        if self.command.get_arguments().any(excludes) {
+            return;
+        }
+        let variable = self.value(flag);
+        if arg.get_action().takes_values() {
+            let values = values.iter().filter(|_| variable.is_none());
+            self.flags
+                .extend(values.map(|it| format!("--{flag}={it}").into()));
+        } else if variable
+            .as_ref()
+            .or(values.first())
+            .is_some_and(|it| is_true(it))
+        {
+            // Also for its variable, because another added flag may require it.
+            self.flags.push(format!("--{flag}").into());
+        }
+    }
+
+    pub fn add_names(&mut self, names: &[String]) {
+        if self.rest.is_empty() {
+            self.rest.push("--".into());
+        }
+        self.rest.extend(names.iter().map(OsString::from));
+    }
+
+    pub fn into_words(self) -> Vec<OsString> {
+        [self.flags, self.rest].concat()
+    }
+}

@@ -1,0 +1,70 @@
+//! What a user may have meant by an unknown word. A suggestion gets pasted, so none leads to something that deletes.
+
+use std::collections::BTreeSet;
+
+use clap::{Arg, Command};
+
+use super::Environment;
+use super::environment::{COMMAND_LINE_ONLY, variable_of};
+
+/// Commands, their aliases, and flags.
+const DESTRUCTIVE: &str =
+    "rm remove delete clear prune cancel force retire replace restart remove-target delete-schema";
+
+const PREFIX: &str = "ELYSIACTL_";
+
+/// The variables that set no flag: the program's own, and those that a hook gets.
+const WITHOUT_FLAG: &str = "JOURNAL_STORE COMPLETE COMPLETION_LIMIT COMMIT ENV_FILE_USED ENV_FILE_OVERRIDDEN HOOK \
+    ARCHIVE COLLECTION ERROR EXIT_CODE JOB JOBS KIND MEANING OBJECTS_DONE OBJECTS_REJECTED";
+
+/// True if this command or flag may be suggested.
+pub(super) fn is_harmless(word: &str) -> bool {
+    let name = word.trim_start_matches('-');
+    !DESTRUCTIVE.split(' ').any(|it| it == name)
+}
+
+/// The known name of a setting of which `typed` is a misspelling, or the first words.
+pub(crate) fn nearest<'a>(
+    typed: &str,
+    known: impl IntoIterator<Item = &'a str>,
+) -> Option<&'a str> {
+    let most = if typed.len() < 8 { 1 } else { 2 };
+    let start = format!("{typed}_");
+    let all = known
+        .into_iter()
+        .map(|it| (strsim::osa_distance(typed, it), it));
+    let near = all.filter(|(distance, name)| *distance <= most || name.starts_with(&start));
+    near.min().map(|(_, name)| name)
+}
+
+/// A warning for each variable that nothing reads, and whose name is near a known one.
+pub(crate) fn about_variables(environment: &Environment) -> Vec<String> {
+    let set = environment.names().filter_map(|it| it.strip_prefix(PREFIX));
+    let set = Vec::from_iter(set.filter(|name| !WITHOUT_FLAG.split(' ').any(|it| it == *name)));
+    if set.is_empty() {
+        return Vec::new();
+    }
+    let (program, mut flags) = (super::command(), BTreeSet::new());
+    let mut open: Vec<&Command> = vec![&program];
+    while let Some(command) = open.pop() {
+        flags.extend(command.get_arguments().filter_map(Arg::get_long));
+        open.extend(command.get_subcommands());
+    }
+    let name_of = |flag: &&str| variable_of(flag).split_off(PREFIX.len());
+    let known: BTreeSet<String> = flags.iter().map(name_of).collect();
+    flags.retain(|flag| is_harmless(flag) && !COMMAND_LINE_ONLY.contains(flag));
+    let offered: Vec<String> = flags.iter().map(name_of).collect();
+    let warning = |name: &str| {
+        let meant = nearest(
+            &name.to_ascii_uppercase(),
+            offered.iter().map(String::as_str),
+        )?;
+        Some(format!(
+            "`{PREFIX}{name}` is unknown and has no effect; did you mean `{PREFIX}{meant}`?"
+        ))
+    };
+    set.into_iter()
+        .filter(|name| !known.contains(*name))
+        .filter_map(warning)
+        .collect()
+}

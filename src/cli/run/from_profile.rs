@@ -1,0 +1,268 @@
+//! Completes a command line from the backup table of its profile. Flags and variables win over the table.
+//!
+//! The table is about one server and one destination. A backup of another server takes nothing from it, and its
+//! retention holds nowhere else.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Duration;
+
+use crate::cli::config::address::Address;
+use crate::cli::config::backups::{BackupTable, RULES, flag_of};
+use crate::cli::config::profile::ProfileSettings;
+use crate::cli::config::{existing_profile, places};
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::draft::Draft;
+use crate::cli::flags::restore::is_path;
+use crate::cli::flags::{CommandLine, Environment, Refusal, env_file, values, variable_of};
+use crate::commands;
+use crate::commands::request::KeptPeriods;
+use crate::error::{Error, Kind, Result};
+
+const BACKUP: &str = "col backup";
+const STATUS: &str = "status";
+
+/// The flags of a backup that is not the whole of its collections.
+const OF_A_PART: &str = "tenant where ids property skip-vectors schema-only partition";
+
+/// What the table adds besides flags.
+#[derive(Default)]
+pub(super) struct FromProfile {
+    /// The table, if the command uses its destination.
+    pub table: Option<BackupTable>,
+    pub periods: KeptPeriods,
+    pub keep_jobs: Option<Duration>,
+    pub warnings: Vec<String>,
+}
+
+/// Parses the words together with those of the profile.
+pub(super) fn parse(
+    words: &[OsString],
+    environment: &Environment,
+    added: &mut FromProfile,
+) -> Result<CommandLine, Refusal> {
+    let as_typed = || CommandLine::parse(words.to_vec(), environment);
+    // Without such a table, a command that needs no server does not depend on the file.
+    let text = places::config_file(environment).and_then(|path| environment.read(&path).ok());
+    let text = text.filter(|text| mentions_table(text));
+    let Some(mut draft) = text.and_then(|_| Draft::of(words, environment)) else {
+        return as_typed();
+    };
+    let Err(error) = added.complete(&mut draft, environment) else {
+        return CommandLine::parse(draft.into_words(), environment);
+    };
+    match as_typed() {
+        Err(help @ Refusal::Text { .. }) => Err(help),
+        _ => Err(Refusal::Usage(error)),
+    }
+}
+
+/// True also for a table in a file that cannot be parsed.
+fn mentions_table(text: &str) -> bool {
+    let names_it = |line: &str| {
+        let (key, value) = line.split_once('=').unwrap_or((line, ""));
+        key.contains("backup") || value.contains('{') && value.contains("backup")
+    };
+    text.lines()
+        .filter(|line| !line.trim_start().starts_with('#'))
+        .any(names_it)
+}
+
+impl FromProfile {
+    fn complete(&mut self, draft: &mut Draft<'_>, environment: &Environment) -> Result<()> {
+        let path = draft.path.clone();
+        let is_concerned = match path.as_str() {
+            BACKUP => draft.value("output").as_deref() != Some("-"),
+            STATUS | "jobs prune" => true,
+            "col restore" | "col verify" => is_by_collection(draft) || names_ids(draft),
+            path => path.starts_with("backups "),
+        };
+        if !is_concerned {
+            return Ok(());
+        }
+        let is_complete_backup =
+            path == BACKUP && (draft.is_typed("all") || !draft.names().is_empty());
+        let profile = match existing_profile(draft.value("profile").as_deref(), environment) {
+            // It reports the mistake when it connects, and then runs its hooks.
+            Err(_) if is_complete_backup => return Ok(()),
+            profile => profile?,
+        };
+        let Some(table) = &profile.backup else {
+            return Ok(());
+        };
+        if [BACKUP, STATUS].contains(&path.as_str())
+            && let Some(why) = other_server(draft, &profile, environment)?
+        {
+            if is_complete_backup || draft.has("from") {
+                return Ok(());
+            }
+            return Err(Error::new(Kind::Usage, why).with_hint(
+                "pass the --profile of that server, or name the collections and the destination",
+            ));
+        }
+        let given = draft.value(if path == BACKUP { "output" } else { "from" });
+        let is_own =
+            given.is_none_or(|it| place_of(&it) == table.text("output").and_then(place_of));
+        self.table = is_own.then(|| table.clone());
+        match path.as_str() {
+            BACKUP => self.complete_backup(draft, table, profile.append_only, environment)?,
+            "jobs prune" => add(draft, table, "keep_jobs"),
+            _ if is_own => complete_reader(draft, table),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn complete_backup(
+        &mut self,
+        draft: &mut Draft<'_>,
+        table: &BackupTable,
+        is_append_only: bool,
+        environment: &Environment,
+    ) -> Result<()> {
+        let is_whole = !OF_A_PART.split(' ').any(|flag| draft.has(flag));
+        add(
+            draft,
+            table,
+            "output cluster_label format activate_tenants skip_inactive verify resume resume_within",
+        );
+        if draft.names().is_empty() {
+            add(draft, table, "exclude");
+            match table.words("collections") {
+                [] => draft.add("all", &[true.to_string()]),
+                _ if draft.has("all") => {}
+                names => draft.add_names(names),
+            }
+            if is_whole {
+                add(draft, table, "with_access");
+            }
+            if is_whole && self.table.is_some() {
+                add(draft, table, "metrics_file");
+            }
+        }
+        if !is_whole {
+            return Ok(());
+        }
+        if draft.value("format").as_deref() != Some("json") {
+            add(draft, table, "differential");
+        }
+        if draft.has("differential") {
+            add(draft, table, "full_every");
+        }
+        self.keep_jobs = setting(table, "keep_jobs", environment, values::duration)?;
+        if !table.has_retention() || is_append_only || draft.has("append-only") {
+            return Ok(());
+        }
+        let why_not = match &self.table {
+            None if draft.is_typed("output") || draft.has("keep-last") => return Ok(()),
+            None => "`ELYSIACTL_OUTPUT` names another destination than its `output`",
+            Some(_) if !draft.has("verify") => "the backup is not verified",
+            Some(_) => {
+                add(draft, table, "keep_last keep_tags");
+                self.periods = periods(table, environment)?;
+                return Ok(());
+            }
+        };
+        self.warnings.push(format!(
+            "the retention of the profile deletes nothing, because {why_not}"
+        ));
+        Ok(())
+    }
+}
+
+/// Completes a command that looks for archives.
+fn complete_reader(draft: &mut Draft<'_>, table: &BackupTable) {
+    draft.add("from", table.words("output"));
+    match draft.path.as_str() {
+        "col restore" if is_by_collection(draft) => add(draft, table, "cluster_label"),
+        "backups rm" => add(draft, table, "keep_tags"),
+        STATUS | "backups check" | "backups drill" | "backups prune" => {
+            add(
+                draft,
+                table,
+                "cluster_label max_age max_drill_age max_lag keep_tags",
+            );
+            add(draft, table, RULES);
+            // What is retired must be typed.
+            if draft.names().is_empty() && !draft.has("retire") {
+                add(draft, table, "exclude");
+                draft.add_names(table.words("collections"));
+            }
+        }
+        _ => {}
+    }
+}
+
+fn add(draft: &mut Draft<'_>, table: &BackupTable, keys: &str) {
+    keys.split(' ')
+        .for_each(|key| draft.add(&flag_of(key), table.words(key)));
+}
+
+fn is_by_collection(draft: &Draft<'_>) -> bool {
+    ["latest", "run", "at"].iter().any(|flag| draft.has(flag))
+}
+
+/// True if none of the archives can be meant as a file.
+fn names_ids(draft: &Draft<'_>) -> bool {
+    let is_file = |word: &String| {
+        is_path(word) || word == "-" || word.contains(['*', '?', '@']) || Path::new(word).exists()
+    };
+    let names = draft.names();
+    !names.is_empty() && !names.iter().any(is_file)
+}
+
+/// The same for every spelling of a destination.
+fn place_of(typed: &str) -> Option<String> {
+    let absolute = commands::absolute(&destination(typed).ok()?).ok()?;
+    Some(absolute.trim_end_matches('/').to_owned())
+}
+
+/// Says so if a flag or a variable names another server than the profile.
+fn other_server(
+    draft: &Draft<'_>,
+    profile: &ProfileSettings,
+    environment: &Environment,
+) -> Result<Option<String>> {
+    let set = env_file::ADDRESSES
+        .iter()
+        .find_map(|name| environment.get(name));
+    let typed = draft.value("url");
+    let Some((own, used)) = profile.url.as_deref().zip(typed.as_deref().or(set)) else {
+        return Ok(None);
+    };
+    let (own, used) = (Address::parse(own)?, Address::parse(used)?);
+    Ok((!own.is_same_server(&used))
+        .then(|| format!("the backups of the profile are for {own}, but the command uses {used}")))
+}
+
+/// The night keeps what `backups prune` would keep.
+fn periods(table: &BackupTable, environment: &Environment) -> Result<KeptPeriods> {
+    let count =
+        |key| setting(table, key, environment, str::parse::<u32>).map(Option::unwrap_or_default);
+    Ok(KeptPeriods {
+        daily: count("keep_daily")?,
+        weekly: count("keep_weekly")?,
+        monthly: count("keep_monthly")?,
+        yearly: count("keep_yearly")?,
+        within: setting(table, "keep_within", environment, values::duration)?.unwrap_or_default(),
+    })
+}
+
+/// The value of a key for which a backup has no flag. Its variable wins all the same.
+fn setting<T, E>(
+    table: &BackupTable,
+    key: &str,
+    environment: &Environment,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<Option<T>> {
+    let variable = variable_of(&flag_of(key));
+    let text = environment.get(&variable).or(table.text(key));
+    let invalid = |text| {
+        Error::new(
+            Kind::Usage,
+            format!("`{variable}` has the invalid value `{text}`"),
+        )
+    };
+    text.map(|text| parse(text).map_err(|_| invalid(text)))
+        .transpose()
+}

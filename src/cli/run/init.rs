@@ -1,0 +1,368 @@
+//! `config init`: drafts a profile, tries it as the night will use it, and only then saves it.
+
+use std::io::IsTerminal as _;
+use std::path::Path;
+
+use serde_json::json;
+use toml_edit::Array;
+
+use super::{Done, Run, connect};
+use crate::archive::encryption::keyring;
+use crate::cli::config::address::Address;
+use crate::cli::config::backups::RULES;
+use crate::cli::config::edit::ProfileEdit;
+use crate::cli::config::{DEFAULT_PROFILE, Origin, Purpose, Settings, existing_profile};
+use crate::cli::confirm::Input;
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::setup::InitArgs;
+use crate::cli::flags::{Environment, env_file};
+use crate::commands::{Trial, quoted};
+use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::event::{Event, Reporter as _};
+use crate::journal::KeyFrom;
+use crate::storage;
+use crate::weaviate::Connection;
+
+const BACKUP: Option<&str> = Some("backup");
+
+pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
+    let name = run
+        .line
+        .globals
+        .connection
+        .profile
+        .as_deref()
+        .unwrap_or(DEFAULT_PROFILE);
+    let before = run.profile()?;
+    if before.backup.is_some() && !args.force {
+        let message = format!("profile `{name}` already has backups");
+        return Err(refused(
+            message,
+            "pass --profile with a new name, or --force to change this one",
+        ));
+    }
+    let (mut edit, input) = (ProfileEdit::open(name, &run.environment)?, Input::stdin());
+    let settings = server(run, &edit.applied_to(&run.environment), &input)?;
+    if let Some(own) = before.url.as_deref().map(Address::parse).transpose()?
+        && !own.is_same_server(&Address::parse(&settings.url.value)?)
+    {
+        let message = format!(
+            "profile `{name}` is for {own}, not for {}",
+            settings.address()
+        );
+        return Err(refused(message, "pass --profile with a new name"));
+    }
+    let known = before.backup.as_ref().and_then(|it| it.text("output"));
+    let output = match args.output.as_deref().or(known) {
+        Some(output) => output.to_owned(),
+        None => ask(
+            run,
+            &input,
+            "--output",
+            "Folder or bucket for the archives",
+            "./backups",
+        )?,
+    };
+    if output == "-" {
+        return Err(refused(
+            "a profile cannot keep its archives in a pipe".to_owned(),
+            "pass a folder with --output",
+        ));
+    }
+    let output = absolute(&destination(&output)?)?;
+    set_server(&mut edit, &settings)?;
+    set_keys(&mut edit, run)?;
+    edit.set(BACKUP, "output", &output)?;
+    if let Some(label) = &args.cluster_label {
+        edit.set(BACKUP, "cluster_label", label)?;
+    }
+
+    let (session, mut trial) = (run.looking_session()?, Trial::default());
+    trial.try_server(&session, connection(run, &settings)).await;
+    trial
+        .try_destination(&session, output.clone().into(), before.append_only)
+        .await;
+    trial.add(
+        "keys",
+        try_keys(run),
+        "make a key pair with `elysiactl key new FILE`",
+    );
+    session.stop.check()?;
+    run.print_findings(&trial.findings)?;
+    if let Some(kind) = trial.failure {
+        return Err(Error::new(kind, "a backup would fail with these settings")
+            .with_kept("no profile was written")
+            .with_hint("solve the problems above, and run the same command again"));
+    }
+
+    if before.backup.is_none() {
+        set_safe_settings(&mut edit, trial.reads_access)?;
+    }
+    let written = existing_profile(Some(name), &edit.applied_to(&run.environment))?;
+    edit.save()?;
+    if storage::is_remote(Path::new(&output)) {
+        warn_of_cron(run, "the credentials of the object store");
+    }
+    let table = written.backup.unwrap_or_default();
+    let rules = RULES
+        .split(' ')
+        .filter_map(|key| Some(format!(", {key} = {}", table.text(key)?)));
+    let (rules, file, cron) = (
+        rules.collect::<String>(),
+        edit.path.display().to_string(),
+        cron_line(run)?,
+    );
+    let text = || {
+        format!(
+            "\nWrote profile `{name}` to `{file}`{rules}.\nFor a backup every night, add this line with `crontab -e`:\n{cron}"
+        )
+    };
+    run.screen.data_of(
+        "profile",
+        text,
+        json!({"profile": name, "file": file, "cron": cron}),
+    )?;
+    Ok(Done::default())
+}
+
+fn refused(message: String, hint: &str) -> Error {
+    Error::new(Kind::Usage, message)
+        .with_kept("nothing was changed")
+        .with_hint(hint)
+}
+
+/// Asks for the server if nothing names one.
+fn server(run: &Run, environment: &Environment, input: &Input) -> Result<Settings> {
+    let mut globals = run.line.globals.clone();
+    let settings = connect::settings(&globals, environment, Purpose::Read, None)?;
+    if settings.url.origin != Origin::Default {
+        return Ok(settings);
+    }
+    globals.connection.url = Some(ask(
+        run,
+        input,
+        "--url",
+        "Address of Weaviate",
+        &settings.url.value,
+    )?);
+    if matches!(
+        settings.reached().key,
+        KeyFrom::Nowhere | KeyFrom::Variable(_)
+    ) {
+        let file = ask(
+            run,
+            input,
+            "--api-key-file",
+            "Path of the file with the API key",
+            "none",
+        )?;
+        if file != "none" && !Path::new(&file).exists() {
+            // The answer may be the key itself.
+            return Err(refused(
+                "there is no such file".to_owned(),
+                "write the key into a file, and answer with its path",
+            ));
+        }
+        globals.connection.api_key_file = (file != "none").then(|| file.into());
+    }
+    connect::settings(&globals, environment, Purpose::Read, None)
+}
+
+fn ask(run: &Run, input: &Input, flag: &str, question: &str, usual: &str) -> Result<String> {
+    let missing = || {
+        refused(
+            format!("{flag} is missing"),
+            "pass --url and --output, or answer at a terminal",
+        )
+    };
+    if run.line.output.no_input || !std::io::stdin().is_terminal() {
+        return Err(missing());
+    }
+    run.screen.stderr().text(&format!("{question} [{usual}]: "));
+    let answer = input.line().ok_or_else(missing)?;
+    Ok(match (answer.trim(), run.environment.get("HOME")) {
+        ("", _) => usual.to_owned(),
+        (path, Some(home)) if path.starts_with("~/") => path.replacen('~', home, 1),
+        (answer, _) => answer.to_owned(),
+    })
+}
+
+/// Links stay: a mounted secret gets another target when it is renewed.
+fn absolute(path: &Path) -> Result<String> {
+    if storage::is_remote(path) {
+        return Ok(path.display().to_string());
+    }
+    let absolute =
+        std::path::absolute(path).doing(|| format!("cannot use `{}`", path.display()))?;
+    Ok(absolute.display().to_string())
+}
+
+fn set_server(edit: &mut ProfileEdit, settings: &Settings) -> Result<()> {
+    let is_new = |origin: &Origin| !matches!(origin, Origin::Profile(_) | Origin::Url);
+    for (key, address) in [("url", &settings.url), ("grpc_url", &settings.grpc_url)] {
+        if is_new(&address.origin) {
+            edit.set(None, key, &address.value)?;
+        }
+    }
+    let reached = settings.reached();
+    let key_file = match &reached.key {
+        KeyFrom::KeyFile(path) => Some(("api_key_file", "token_file", path)),
+        KeyFrom::TokenFile(path) => Some(("token_file", "api_key_file", path)),
+        _ => None,
+    };
+    if let Some((key, other, path)) = key_file {
+        edit.remove(other);
+        edit.remove("api_key_command");
+        edit.set(None, key, absolute(path)?)?;
+    }
+    for (key, path) in [
+        ("ca_cert", &settings.ca_cert),
+        ("client_cert", &settings.client_cert),
+        ("client_key", &settings.client_key),
+    ] {
+        if let Some(path) = path.as_ref().filter(|it| is_new(&it.origin)) {
+            edit.set(None, key, absolute(&path.value)?)?;
+        }
+    }
+    for header in &reached.headers {
+        if let Some(file) = &header.file {
+            edit.set(
+                Some("headers"),
+                &header.name,
+                format!("@{}", file.display()),
+            )?;
+        }
+    }
+    Ok(())
+}
+
+fn set_keys(edit: &mut ProfileEdit, run: &Run) -> Result<()> {
+    let keys = run.line.command.keys().unwrap_or_default();
+    if let Some(path) = &keys.passphrase_file {
+        edit.remove("encrypt_to");
+        edit.set(None, "passphrase_file", absolute(path)?)?;
+    }
+    let recipient = |text: &String| match text.strip_prefix('@') {
+        Some(path) => absolute(Path::new(path)).map(|path| format!("@{path}")),
+        None => Ok(text.clone()),
+    };
+    let recipients = keys
+        .encrypt_to
+        .iter()
+        .map(recipient)
+        .collect::<Result<Array>>()?;
+    let files = keys
+        .decrypt_with
+        .iter()
+        .map(|it| absolute(it))
+        .collect::<Result<Array>>()?;
+    for (key, list) in [("encrypt_to", recipients), ("decrypt_with", files)] {
+        if !list.is_empty() {
+            edit.set(None, key, list)?;
+        }
+    }
+    Ok(())
+}
+
+fn set_safe_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
+    edit.set(BACKUP, "format", "jsonl")?;
+    for key in ["activate_tenants", "verify", "resume"] {
+        edit.set(BACKUP, key, true)?;
+    }
+    edit.set(BACKUP, "with_access", with_access)?;
+    for (key, count) in [
+        ("keep_last", 7_i64),
+        ("keep_daily", 7),
+        ("keep_weekly", 4),
+        ("keep_monthly", 6),
+    ] {
+        edit.set(BACKUP, key, count)?;
+    }
+    edit.set(BACKUP, "max_age", "26h")?;
+    edit.set(BACKUP, "keep_jobs", "30d")
+}
+
+/// Refuses a secret that later commands would lack, because the profile cannot name it.
+fn connection(run: &Run, settings: &Settings) -> Result<Connection> {
+    for warning in &settings.warnings {
+        run.screen.event(&Event::Warning(warning));
+    }
+    let reached = settings.reached();
+    if let Some(header) = reached.headers.iter().find(|it| it.file.is_none()) {
+        let message = format!("the value of header `{}` is not stored", header.name);
+        return Err(refused(
+            message,
+            &format!(
+                "write it into a file, and pass --header '{}=@FILE'",
+                header.name
+            ),
+        ));
+    }
+    if let KeyFrom::Variable(key) = &reached.key {
+        // A key in the environment is sent to the server of a profile only if the environment names that server, too.
+        let Some(address) = env_file::ADDRESSES
+            .iter()
+            .find(|it| run.environment.get(it).is_some())
+        else {
+            return Err(refused(
+                format!("the key in `{key}` is not stored"),
+                "write it into a file, and pass --api-key-file",
+            ));
+        };
+        warn_of_cron(run, &format!("`{key}` and `{address}`"));
+    }
+    settings.connect()
+}
+
+fn warn_of_cron(run: &Run, needed: &str) {
+    if run.environment.get(env_file::USED).is_none() {
+        run.screen.event(&Event::Warning(&format!(
+            "the night needs {needed}, and cron has none of this shell's variables; --env-file reads them from a file"
+        )));
+    }
+}
+
+fn try_keys(run: &Run) -> Result<String> {
+    run.load_keys()?;
+    let words = match run.encrypt_to()? {
+        None => "archives are not encrypted; --encrypt-to changes that",
+        Some(to) if to.keys.is_empty() => "archives are encrypted with the passphrase",
+        Some(to) if to.keys.iter().any(|it| keyring::known(it).is_some()) => {
+            "archives are encrypted, and the private key opens them"
+        }
+        Some(_) if run.line.given("decrypt_with").is_none() => {
+            "archives are encrypted; a restore needs --decrypt-with"
+        }
+        Some(_) => {
+            let message = "the private key belongs to none of the recipients".to_owned();
+            return Err(refused(message, "pass its public key with --encrypt-to"));
+        }
+    };
+    Ok(words.to_owned())
+}
+
+/// Has everything that cron's environment and the profile lack.
+fn cron_line(run: &Run) -> Result<String> {
+    let program =
+        std::env::current_exe().doing(|| "cannot find the path of elysiactl".to_owned())?;
+    let variable = |name: &str| Some(format!("{name}={} ", quoted(run.environment.get(name)?)));
+    let variables: String = ["XDG_CONFIG_HOME", "XDG_STATE_HOME"]
+        .into_iter()
+        .filter_map(variable)
+        .collect();
+    let mut flags = [
+        run.profile_flags(),
+        run.repeated("transport timeout"),
+        run.repeated_paths("state_dir"),
+    ]
+    .concat();
+    if run.line.globals.connection.insecure_skip_verify {
+        flags += " --insecure-skip-verify";
+    }
+    let program = quoted(&program.to_string_lossy());
+    // For cron, `%` ends the command.
+    Ok(
+        format!("30 2 * * * {variables}{program} col backup{flags} -q > /dev/null")
+            .replace('%', "\\%"),
+    )
+}

@@ -1,0 +1,177 @@
+//! `status`, and how findings are printed.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+use super::{Done, Run};
+use crate::cli::config::Purpose;
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::env_file;
+use crate::cli::flags::setup::StatusArgs;
+use crate::cli::flags::values::expand_list;
+use crate::cli::render::clean;
+use crate::commands::{self, Finding, RemedyWords, StatusRequest, quoted};
+use crate::count::{counted, grouped};
+use crate::error::{Error, Kind, Result};
+use crate::model::Selector;
+
+/// The number of problems, and of facts, that each topic has on the screen.
+const MOST_SHOWN: usize = 2;
+
+pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
+    let connected = run.connect(Purpose::Read)?;
+    let mut session = run.looking_session()?;
+    session.state = run.jobs()?;
+    let from = commands::absolute(&destination(&args.scope.from)?)?;
+    let selector = Selector {
+        names: args.scope.collections.clone(),
+        all: args.scope.collections.is_empty(),
+        exclude: expand_list(&args.exclude)?,
+        with_references: false,
+    };
+    let request = StatusRequest {
+        words: remedy_words(run, args, &selector, &from),
+        from: from.into(),
+        label: args.scope.cluster_label.clone(),
+        selector,
+        max_age: args.max_age,
+        max_drill_age: args.max_drill_age,
+        max_lag: args.max_lag.unwrap_or(args.max_age),
+    };
+    let findings = commands::find_status(&session, &connected.connection, &request).await?;
+    run.print_findings(&findings)?;
+    match findings.iter().filter(|it| it.is_problem).count() {
+        0 => Ok(Done::default()),
+        count => Err(Error::new(
+            Kind::Difference,
+            format!("found {}", counted(count as u64, "problem")),
+        )),
+    }
+}
+
+/// Leaves out what the profile says.
+fn remedy_words(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -> RemedyWords {
+    let table = run.from_profile.table.clone().unwrap_or_default();
+    let has_table = run.from_profile.table.is_some();
+    let place = |flag: &str| {
+        if has_table {
+            String::new()
+        } else {
+            format!(" --{flag} {}", quoted(from))
+        }
+    };
+    let mut backup = String::new();
+    if selector.all && !has_table {
+        backup += " --all";
+    }
+    if selector.names != table.words("collections") {
+        backup += &format!(" {}", quoted(&selector.names.join(",")));
+    }
+    if !selector.exclude.is_empty() && selector.exclude != table.words("exclude") {
+        backup += &format!(" --exclude {}", quoted(&selector.exclude.join(",")));
+    }
+    for key in ["activate_tenants", "verify", "resume"] {
+        if !table.is_on(key) {
+            backup += &format!(" --{}", key.replace('_', "-"));
+        }
+    }
+    let label = args.scope.cluster_label.as_deref();
+    let label = label.filter(|it| Some(*it) != table.text("cluster_label"));
+    RemedyWords {
+        profile: run.profile_flags(),
+        server: run.repeated("url grpc_url")
+            + run
+                .repeated_paths("api_key_file token_file ca_cert client_cert client_key")
+                .as_str(),
+        from: place("from"),
+        label: label
+            .map(|it| format!(" --cluster-label {}", quoted(it)))
+            .unwrap_or_default(),
+        backup: [
+            backup,
+            place("output"),
+            run.repeated_paths("state_dir checkpoint"),
+        ]
+        .concat(),
+    }
+}
+
+impl Run {
+    /// The flags with which a printed command gets the settings of this one.
+    pub(super) fn profile_flags(&self) -> String {
+        let mut flags = self.repeated("profile");
+        let file = self.environment.get(env_file::USED);
+        flags.extend(file.map(|it| format!(" --env-file {}", quoted(it))));
+        flags
+    }
+
+    /// Those of these flags that are given, for a printed command. They are named as their members.
+    pub(super) fn repeated(&self, ids: &str) -> String {
+        self.repeated_as(ids, str::to_owned)
+    }
+
+    pub(super) fn repeated_paths(&self, ids: &str) -> String {
+        self.repeated_as(ids, |path| {
+            commands::absolute(path.as_ref()).unwrap_or_else(|_| path.to_owned())
+        })
+    }
+
+    fn repeated_as(&self, ids: &str, shown: fn(&str) -> String) -> String {
+        let flag = |id: &str| {
+            let value = shown(&self.line.given(id)?.pop()?.to_string_lossy());
+            Some(format!(" --{} {}", id.replace('_', "-"), quoted(&value)))
+        };
+        ids.split(' ').filter_map(flag).collect()
+    }
+
+    pub(super) fn print_findings(&self, all: &[Finding]) -> Result<()> {
+        let shows_all = self.line.output.json || self.line.output.verbose > 0;
+        let (mut shown, mut hidden) = (BTreeMap::new(), BTreeMap::new());
+        for mut finding in all.iter().cloned() {
+            let count = shown
+                .entry((finding.topic, finding.is_problem))
+                .or_insert(0);
+            *count += 1;
+            if *count > MOST_SHOWN && !shows_all {
+                *hidden.entry(finding.topic).or_insert(0) += 1;
+                continue;
+            }
+            finding.remedy = finding
+                .remedy
+                .map(|it| self.screen.names.in_text(&it).into_owned());
+            self.screen
+                .data_of("finding", || lines(&finding), json!(finding))?;
+        }
+        if hidden.is_empty() {
+            return Ok(());
+        }
+        let more = Vec::from_iter(
+            hidden
+                .into_iter()
+                .map(|(topic, count)| format!("{topic} ({})", grouped(count))),
+        );
+        self.screen
+            .table(&format!("-v shows more: {}", more.join(", ")))
+    }
+}
+
+fn lines(finding: &Finding) -> String {
+    let mark = match (finding.is_problem, &finding.remedy) {
+        (true, _) => "PROBLEM",
+        (false, Some(_)) => "warning",
+        (false, None) => "ok",
+    };
+    let mut text = format!(
+        "{mark:7}  {:11}  {}",
+        finding.topic,
+        clean(&finding.message)
+    );
+    text.extend(
+        finding
+            .remedy
+            .iter()
+            .map(|it| format!("\n{:22}fix: {}", "", clean(it))),
+    );
+    text
+}

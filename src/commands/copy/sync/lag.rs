@@ -1,0 +1,46 @@
+//! How far the standbys of a state directory are behind their sources. Asks no server, and claims no record.
+
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+
+use crate::commands::copy::sync::record::About;
+use crate::error::Result;
+use crate::journal::StateDir;
+
+/// A standby as its record describes it.
+pub(in crate::commands) struct StandbyLag {
+    pub name: String,
+    pub address: String,
+    pub source: String,
+    pub source_address: String,
+    /// The start of the last complete sync.
+    pub synced: Option<Timestamp>,
+    pub folder: PathBuf,
+}
+
+impl StandbyLag {
+    pub fn all(state: &StateDir) -> Result<Vec<Self>> {
+        let mut all = Vec::new();
+        for folder in state.all_standbys()? {
+            all.extend(About::read(&folder)?.map(|about| StandbyLag {
+                name: folder.collection().to_owned(),
+                address: about.standby_address,
+                source: about.settings.source,
+                source_address: about.source_address,
+                synced: about.synced.and_then(|it| Timestamp::from_second(it).ok()),
+                folder: folder.file(""),
+            }));
+        }
+        all.sort_by_key(|it| it.synced);
+        Ok(all)
+    }
+
+    /// True if a later sync has led from this standby back to the server of its source, as after a failover.
+    pub fn is_reversed_by(&self, other: &Self) -> bool {
+        (&other.source, &other.source_address) == (&self.name, &self.address)
+            && other.address == self.source_address
+            && (self.address != self.source_address || other.name == self.source)
+            && other.synced > self.synced
+    }
+}

@@ -1,0 +1,45 @@
+//! The shards of a server that refuse writes. Such a server still calls itself ready and healthy.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+
+use crate::error::Result;
+use crate::model::Definition;
+use crate::weaviate::{Client, ShardStatus};
+
+/// The number of collections that are asked for at the same time.
+const AT_ONCE: usize = 8;
+
+/// The names of the shards with a read-only replica, by their collections.
+pub(crate) type ReadOnlyShards = BTreeMap<String, BTreeSet<String>>;
+
+/// Sends one request, or one for each collection if the key may not read the details of the nodes.
+pub(crate) async fn shards(client: &Client) -> Result<ReadOnlyShards> {
+    let found = match client.read_only_on_nodes().await? {
+        Some(found) => found,
+        None => {
+            let all = client.collections().await?;
+            let looks = Vec::from_iter(all.iter().map(|it| of_collection(client, it)));
+            stream::iter(looks)
+                .buffer_unordered(AT_ONCE)
+                .try_concat()
+                .await?
+        }
+    };
+    let mut all = ReadOnlyShards::new();
+    for (collection, shard) in found {
+        all.entry(collection).or_default().insert(shard);
+    }
+    Ok(all)
+}
+
+async fn of_collection(client: &Client, definition: &Definition) -> Result<Vec<(String, String)>> {
+    let name = definition.name()?;
+    let mut shards = client.shard_states(&name).await?;
+    shards.retain(|it| matches!(it.status, ShardStatus::ReadOnly | ShardStatus::Mixed));
+    Ok(shards
+        .into_iter()
+        .map(|it| (name.to_string(), it.name))
+        .collect())
+}

@@ -1,0 +1,187 @@
+//! What the state directory says about a server: unfinished jobs, the changes that they still owe, and standbys.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::finding::{Finding, few, roughly, since};
+use super::{RemedyWords, StatusRequest};
+use crate::commands::copy::StandbyLag;
+use crate::commands::inventory::quoted;
+use crate::commands::run::jobs::run_of;
+use crate::commands::run::{RunState, RunStatus};
+use crate::error::Result;
+use crate::job::JobId;
+use crate::journal::{Obligation, State, StateDir};
+
+#[derive(Default)]
+pub(super) struct LocalState {
+    pub findings: Vec<Finding>,
+    /// The collections whose writes a job has blocked.
+    pub blocked: BTreeSet<String>,
+}
+
+impl LocalState {
+    pub fn read_jobs(&mut self, state: &StateDir, address: &str) -> Result<()> {
+        let (listed, runs) = (state.unsettled_jobs()?, RunState::all(state)?);
+        // A later run with the same key has taken over the work of an earlier one.
+        let mut last = BTreeMap::new();
+        last.extend(
+            runs.iter()
+                .filter(|it| it.address == address)
+                .map(|it| (&it.key, it)),
+        );
+        // The runs that are reported in the place of their jobs, and whether each is running.
+        let mut reported = BTreeMap::new();
+        for run in last.into_values() {
+            let is_running = state.is_run_locked(&run.id)?;
+            if is_running || run.status(&listed) == RunStatus::Unfinished {
+                let names = Vec::from_iter(run.collections.iter().map(String::as_str));
+                self.add_unfinished(&run.id, &run.kind.to_string(), &names, is_running);
+                reported.insert(run.id.to_string(), is_running);
+            }
+        }
+        for it in &listed {
+            let job = match &it.state {
+                Ok(job) if concerns(job, address) => job,
+                Err(error) if !it.is_running => {
+                    let message = format!("job {} cannot be read: {error}", it.id);
+                    self.findings.push(Finding::problem(
+                        "jobs",
+                        message,
+                        format!("`elysiactl jobs show {}`", it.id),
+                    ));
+                    continue;
+                }
+                _ => continue,
+            };
+            let run = run_of(job).and_then(|id| reported.get(&id).copied());
+            if !job.is_done && run.is_none() {
+                self.add_unfinished(
+                    &it.id,
+                    &job.spec.identity.noun(),
+                    &[job.collection()],
+                    it.is_running,
+                );
+            }
+            for owed in state.obligations_of(&it.id)? {
+                self.add_owed(job, &owed, address, it.is_running || run == Some(true));
+            }
+        }
+        if self.findings.iter().all(|it| it.topic != "jobs") {
+            self.findings
+                .push(Finding::fact("jobs", "none is unfinished"));
+        }
+        Ok(())
+    }
+
+    fn add_unfinished(&mut self, id: &JobId, noun: &str, names: &[&str], is_running: bool) {
+        let what = format!("{noun} {id} of {}", few(names));
+        let finding = if is_running {
+            Finding::fact("jobs", format!("{what} is running"))
+        } else {
+            Finding::problem(
+                "jobs",
+                format!("{what} is unfinished"),
+                format!("`elysiactl jobs resume {id}`"),
+            )
+        };
+        self.findings.push(finding.about(names));
+    }
+
+    fn add_owed(&mut self, job: &State, owed: &Obligation, address: &str, is_running: bool) {
+        let id = &job.job;
+        let (topic, name, message) = match owed {
+            Obligation::BlockedWrites {
+                url, collection, ..
+            } if url == address => {
+                self.blocked.insert(collection.clone());
+                ("shards", collection, format!("{owed} by job {id}"))
+            }
+            Obligation::WokenTenants {
+                collection,
+                tenants,
+                ..
+            } if !is_running && !tenants.is_empty() => {
+                let tenants = few(&Vec::from_iter(tenants.iter().map(String::as_str)));
+                (
+                    "tenants",
+                    collection,
+                    format!("job {id} has left tenants of `{collection}` active: {tenants}"),
+                )
+            }
+            _ => return,
+        };
+        let finding = if is_running || job.is_done && owed.may_stay() {
+            Finding::fact(topic, format!("{message}, as requested"))
+        } else {
+            let verb = if job.is_done { "cancel" } else { "resume" };
+            Finding::problem(topic, message, format!("`elysiactl jobs {verb} {id}`"))
+        };
+        self.findings.push(finding.about(&[name]));
+    }
+
+    pub fn read_standbys(
+        &mut self,
+        state: &StateDir,
+        address: &str,
+        request: &StatusRequest,
+    ) -> Result<()> {
+        let all = StandbyLag::all(&StateDir::look(state.lasting_path()))?;
+        let own = all
+            .iter()
+            .filter(|it| it.source_address == address || it.address == address);
+        for it in own.filter(|it| !all.iter().any(|other| it.is_reversed_by(other))) {
+            let (lag, what) = (
+                it.synced.map(since),
+                format!("`{}` at {}", it.name, it.address),
+            );
+            let message = match lag {
+                Some(lag) => format!("{what} is {} behind", roughly(lag)),
+                None => format!("{what} has had no complete sync"),
+            };
+            let finding = if lag.is_some_and(|lag| lag <= request.max_lag) {
+                Finding::fact("standbys", message)
+            } else {
+                Finding::problem(
+                    "standbys",
+                    message,
+                    sync_remedy(it, state, address, &request.words),
+                )
+            };
+            self.findings.push(finding.about(&[&it.name]));
+        }
+        Ok(())
+    }
+}
+
+/// A drill runs on a spare server, but for the sake of this one.
+fn concerns(job: &State, address: &str) -> bool {
+    job.address.as_ref().is_none_or(|it| it == address)
+        || job
+            .source_reached
+            .as_ref()
+            .is_some_and(|it| it.url == address)
+        || job.spec.identity.is_drill()
+}
+
+fn sync_remedy(
+    standby: &StandbyLag,
+    state: &StateDir,
+    address: &str,
+    words: &RemedyWords,
+) -> String {
+    let mut flags = if standby.source_address == address {
+        format!("{}{}", words.profile, words.server)
+    } else {
+        format!(" --url {}", quoted(&standby.source_address))
+    };
+    if standby.address != standby.source_address {
+        flags += &format!(" --target-url {}", quoted(&standby.address));
+    }
+    format!(
+        "`elysiactl col copy {} {} --sync --resume{flags} --state-dir {}` with the other flags of its syncs; if it is no standby any more, remove its record `{}`",
+        standby.source,
+        standby.name,
+        quoted(&state.lasting_path().to_string_lossy()),
+        standby.folder.display()
+    )
+}

@@ -1,0 +1,135 @@
+//! Tries what a nightly backup needs, before `config init` writes its profile. One failure does not hide the others.
+
+use std::path::PathBuf;
+
+use super::finding::Finding;
+use crate::commands::live::lookup;
+use crate::commands::session::{Session, apart};
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::storage::{Writing, open_for_backup};
+use crate::weaviate::{Client, Connection, Role, Transport};
+
+/// The results so far.
+#[derive(Default)]
+pub(crate) struct Trial {
+    pub findings: Vec<Finding>,
+    /// The kind of the first failure.
+    pub failure: Option<Kind>,
+    /// True if the server has roles, and the key may read all of them.
+    pub reads_access: bool,
+}
+
+impl Trial {
+    /// `remedy` is for an error without a hint.
+    pub fn add(&mut self, topic: &'static str, outcome: Result<String>, remedy: &str) {
+        self.findings.push(match outcome {
+            Ok(message) => Finding::fact(topic, message),
+            Err(error) => {
+                self.failure.get_or_insert(error.kind());
+                Finding::failure(topic, &error, remedy)
+            }
+        });
+    }
+
+    pub async fn try_server(&mut self, session: &Session, connection: Result<Connection>) {
+        let contact = async {
+            let client = Client::new(&connection?, Role::Source)?;
+            lookup::version(session, &client)
+                .await
+                .map(|version| (client, version))
+        };
+        let (client, version) = match contact.await {
+            Ok(found) => found,
+            Err(error) => return self.add("rest", Err(error), "check --url and --api-key-file"),
+        };
+        self.findings.push(Finding::fact(
+            "rest",
+            format!("{}, Weaviate {version}", client.address()),
+        ));
+        let remedy = "open the server's gRPC port, or pass its address with --grpc-url";
+        match (client.transport(), client.reach_grpc(None).await) {
+            (Transport::Rest, _) => self.findings.push(Finding::fact("grpc", "not used")),
+            (Transport::Auto, Err(error)) => self.findings.push(Finding {
+                remedy: Some(remedy.to_owned()),
+                ..Finding::fact(
+                    "grpc",
+                    format!("{error}; backups use REST, which is slower"),
+                )
+            }),
+            (_, reached) => self.add("grpc", reached.map(|()| "reached".to_owned()), remedy),
+        }
+        let policy = session.context().policy;
+        let permitted = policy
+            .run("check the permissions of the key", || permissions(&client))
+            .await;
+        let remedy = "grant the key the permissions listed in docs/reference/permissions.md";
+        self.add("permissions", permitted, remedy);
+        let rules = policy.run("read the roles", || client.access_rules()).await;
+        self.reads_access = rules.is_ok();
+        let roles = match rules {
+            Ok(_) => "can be backed up".to_owned(),
+            Err(error) => format!("not backed up: {error}"),
+        };
+        self.findings.push(Finding::fact("roles", roles));
+    }
+
+    /// Creates a folder that is missing.
+    pub async fn try_destination(
+        &mut self,
+        session: &Session,
+        place: PathBuf,
+        is_append_only: bool,
+    ) {
+        let session = session.clone();
+        let outcome = apart(move || {
+            let writing = Writing {
+                is_append_only,
+                ..Writing::default()
+            };
+            let storage = open_for_backup(&place, &session.context().policy, writing)?;
+            if let Some(warning) = storage.check_writable()? {
+                session.warn(&warning);
+            }
+            let place = place.display();
+            if storage
+                .list("")?
+                .iter()
+                .any(|(name, _)| !name.starts_with('.'))
+            {
+                session.warn(&format!(
+                    "`{place}` is not empty; the retention of the profile also applies to earlier archives of this cluster there"
+                ));
+            }
+            Ok(format!("`{place}` can be written"))
+        });
+        let remedy = "let this user write there, or pass another --output";
+        self.add("destination", outcome.await, remedy);
+    }
+}
+
+async fn permissions(client: &Client) -> Result<String> {
+    let all = client.collections().await?;
+    for definition in &all {
+        let (name, mut actions) = (definition.name()?, vec!["read_data"]);
+        if definition.value()?["multiTenancyConfig"]["enabled"] == true {
+            actions.extend(["read_tenants", "update_tenants"]);
+        }
+        let lacking = client.lacking_actions(name.as_str(), &actions).await?;
+        if !lacking.is_empty() {
+            let message = format!(
+                "the key lacks these permissions on `{name}`: {}",
+                lacking.join(", ")
+            );
+            return Err(Error::new(Kind::Unauthorised, message));
+        }
+    }
+    if let Some(first) = all.first() {
+        client.aliases(&first.name()?).await?;
+    }
+    let mut message = format!("enough for {}", counted(all.len() as u64, "collection"));
+    if client.may_hide_collections().await? {
+        message += "; the key may not see others, which are left out";
+    }
+    Ok(message)
+}

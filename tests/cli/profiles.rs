@@ -1,0 +1,231 @@
+//! A profile that holds its backups, `config init`, and `backups rm`.
+
+use support::program::{Moment, Pty, World, start};
+
+const FILE: &str = "config/elysiactl/config.toml";
+
+fn write(world: &World, text: &str) {
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    std::fs::write(world.at(FILE), text).unwrap();
+}
+
+/// The lines of `keys` start at line 6.
+fn world_with(keys: &str) -> World {
+    let world = World::with(3);
+    let url = world.sandbox.url();
+    write(
+        &world,
+        &format!(
+            "[profile.default]\nurl = '{url}'\n[profile.default.backup]\noutput = '~/vault'\nverify = true\n{keys}"
+        ),
+    );
+    world
+}
+
+#[test]
+fn every_command_finds_the_archives_of_the_profile() {
+    let world = world_with(
+        "collections = ['A*']\nexclude = 'Aside'\ncluster_label = 'prod'\ndifferential = true\nfull_every = '3d'\nmax_drill_age = '8d'",
+    );
+    for name in ["Aside", "Other"] {
+        world.store().fill(name, 1, 4, 1);
+    }
+    world.run("col backup").with(0);
+    assert_eq!(world.archives("vault").len(), 1);
+    let listed = world.run("backups ls --json").with(0).json().remove(0);
+    assert!(
+        listed["cluster"] == "prod" && listed["status"] == "verified" && listed["is_base"] == true,
+        "{listed}"
+    );
+    world.run("backups check").with(13);
+    for words in [
+        "backups drill --same-cluster",
+        "backups check",
+        "status",
+        "backups prune",
+        "col verify latest",
+        "col restore --latest --name Copy",
+        "col backup --help",
+        "col backup Other --format json",
+        "col backup Other --schema-only",
+    ] {
+        world.run(words).with(0);
+    }
+    world.assert_equal("Article", "Copy");
+    world.run("backups prune --retire --force").with(2);
+    world.run("backups ls -P typo").with(2);
+}
+
+#[test]
+fn retention_holds_only_for_its_own_server_and_destination() {
+    let (world, other) = (
+        world_with("keep_last = 1\nkeep_tags = ['hold']"),
+        World::with(3),
+    );
+    world.run("col backup --tag hold").with(0);
+    for words in [
+        "col backup",
+        "col backup -o ./vault/",
+        "col backup -o aside",
+        "col backup -o aside",
+        "backups prune --from aside --force",
+    ] {
+        world.run(words).with(0);
+    }
+    assert_eq!(
+        ["vault", "aside"].map(|it| world.archives(it).len()),
+        [2, 2]
+    );
+    let url = other.sandbox.url();
+    world.run(&format!("col backup --url {url}")).with(2);
+    world
+        .run(&format!("col backup Article --url {url}"))
+        .with(0);
+    assert_eq!(world.archives("backups").len(), 1);
+    world.run("col backup --keep-last 2").with(0);
+    world
+        .run("col clear Article --backup-to vault --force")
+        .with(0);
+    assert_eq!(world.archives("vault").len(), 4);
+}
+
+#[test]
+fn a_resumed_night_keeps_what_every_rule_keeps_and_old_jobs_go() {
+    let world = world_with("keep_last = 1\nkeep_within = '9d'\nkeep_jobs = '2d'");
+    world.run("col backup").with(0);
+    world.run_killed(
+        "col backup --batch-size 2 --workers 1",
+        2,
+        ("GET", "/v1/objects?class=Article&limit=2"),
+        Moment::Before,
+    );
+    world
+        .run(&format!("jobs resume {}", world.unfinished().unwrap()))
+        .with(0);
+    world.pass_hours(72);
+    world.run("col backup").with(0);
+    assert_eq!((world.archives("vault").len(), world.jobs().len()), (3, 1));
+}
+
+#[test]
+fn variables_win_and_are_shown_as_origins() {
+    let world = world_with("keep_last = 1");
+    let run = |words, verify| {
+        let mut command = world.command(words);
+        command.env("ELYSIACTL_VERIFY", verify);
+        start(command).wait().with(0)
+    };
+    run("col backup", "1");
+    assert!(run("col backup", "0").stderr.contains("deletes nothing"));
+    assert_eq!(world.archives("vault").len(), 2);
+    let rows = run("config show --json", "0").json();
+    let origin = |key: &str| rows.iter().find(|it| it["setting"] == key).unwrap()["origin"].clone();
+    assert_eq!(origin("backup.verify"), "environment ELYSIACTL_VERIFY");
+    assert_eq!(origin("backup.keep_last"), "profile default");
+}
+
+#[test]
+fn a_mistake_in_the_table_stops_the_commands_that_would_use_it() {
+    for (keys, said) in [
+        (
+            "keep_lats = 9",
+            "`keep_lats` in `backup` (line 6)\n  hint: did you mean `keep_last`?",
+        ),
+        ("keep_last = 0", "at least 1 (line 6)"),
+        ("keep_tags = 'a'", "no rule for the other archives"),
+    ] {
+        let world = world_with(keys);
+        for words in ["col backup", "col backup Article", "backups prune --force"] {
+            let ended = world.run(words).with(2);
+            assert!(ended.stderr.contains(said), "{ended:#?}");
+        }
+    }
+}
+
+#[test]
+fn init_keeps_the_file_stores_no_secret_and_gives_a_verified_night() {
+    let world = World::with(3);
+    let before = "# Mine\n[profile.other]\naccess = 'read'  # careful\n#protect = []\n";
+    write(&world, before);
+    std::fs::write(world.at("header"), "hush").unwrap();
+    let public = world.run("key new key").with(0).stdout;
+    let ended = world.run(&format!("config init -P prod -o vault --header X-A=@header --decrypt-with key --encrypt-to {public}")).with(0);
+    let cron = ended.stdout.lines().last().unwrap();
+    assert!(
+        cron.starts_with("30 2 * * * ") && cron.contains(" col backup --profile prod "),
+        "{cron}"
+    );
+    let text = std::fs::read_to_string(world.at(FILE)).unwrap();
+    assert!(
+        text.starts_with(before) && !text.contains("hush") && !text.contains("SECRET"),
+        "{text}"
+    );
+    world.run("status -P prod").with(13);
+    let night = std::process::Command::new("/bin/sh")
+        .args(["-c", &cron[11..]])
+        .env_clear()
+        .output()
+        .unwrap();
+    assert!(night.status.success(), "{night:?}");
+    world.run("-P prod status").with(0);
+    assert!(world.run("backups ls -P prod").stdout.contains("encrypted"));
+    world.run("config init -P prod -o moved").with(2);
+    world.run("config init -P prod -o moved --force").with(0);
+    assert_eq!(
+        std::fs::read_to_string(world.at(FILE)).unwrap(),
+        text.replace("/vault", "/moved")
+    );
+}
+
+#[test]
+fn init_names_every_failure_and_writes_nothing() {
+    let world = World::with(3);
+    std::fs::write(world.at("file"), "").unwrap();
+    let ended = world
+        .run("config init -o file/below --encrypt-to nobody --header X-A=hush --json")
+        .with(2);
+    let mut lines = ended.json();
+    lines.retain(|it| it["is_problem"] == true && it["remedy"].is_string());
+    assert_eq!(
+        Vec::from_iter(lines.iter().map(|it| it["topic"].as_str().unwrap())),
+        ["rest", "destination", "keys"]
+    );
+    assert!(!world.path().join(FILE).exists() && !ended.stdout.contains("hush"));
+}
+
+#[test]
+fn init_asks_only_at_a_terminal() {
+    let (world, mut terminal) = (World::with(3), Pty::open());
+    world.run("config init").with(2);
+    let mut command = world.command("config init");
+    command.env_remove("WEAVIATE_URL").stdin(terminal.end());
+    terminal.types(&format!("{}\n\n~/vault\n", world.sandbox.url()));
+    start(command).wait().with(0);
+    world.run("col backup").with(0);
+    assert_eq!(world.archives("vault").len(), 1);
+}
+
+#[test]
+fn rm_deletes_one_archive_and_none_that_is_protected() {
+    let world = world_with("differential = true\nkeep_last = 9\nkeep_tags = 'hold'");
+    let [base, held, spare, _, last] = ["a", "hold", "b", "c", "d"].map(|tag| {
+        let path = world.run(&format!("col backup --tag {tag}")).with(0).path();
+        format!("backups rm {}", path.file_name().unwrap().display())
+    });
+    for (words, why) in [
+        (base, "the base of"),
+        (held, "a tag"),
+        (last, "the last complete"),
+    ] {
+        let ended = world.run(&format!("{words} --force")).with(2);
+        assert!(ended.stderr.contains(why), "{ended:#?}");
+    }
+    world.run(&spare).with(15);
+    for (flag, code) in [("--dry-run", 0), ("--force", 0), ("--force", 10)] {
+        world.run(&format!("{spare} {flag}")).with(code);
+    }
+    assert_eq!(
+        world.run("backups ls").stdout.matches("verified").count(),
+        4
+    );
+}

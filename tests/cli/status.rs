@@ -1,0 +1,136 @@
+//! `status`: each problem is found, and its printed command solves it.
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, sample_definition};
+use serde_json::{Value, json};
+use support::program::{Moment, World};
+
+fn safe_world() -> World {
+    let world = World::with(6);
+    world.run("col backup --all --verify").with(0);
+    world
+}
+
+#[track_caller]
+fn problem(world: &World, flags: &str, topic: &str) -> Value {
+    let lines = world.run(&format!("status --json {flags}")).with(13).json();
+    let found = lines
+        .iter()
+        .find(|it| it["topic"] == topic && it["is_problem"] == true);
+    found.unwrap_or_else(|| panic!("{lines:#?}")).clone()
+}
+
+/// The last command of the remedy.
+fn remedy(problem: &Value) -> &str {
+    let mut spans = problem["remedy"].as_str().unwrap().rsplit('`');
+    spans.find_map(|it| it.strip_prefix("elysiactl ")).unwrap()
+}
+
+#[test]
+fn missing_unverified_old_and_shrunken_backups_are_problems() {
+    let world = World::with(6);
+    assert_eq!(
+        problem(&world, "", "backups")["message"],
+        "no complete archive: Article"
+    );
+    world.run("col backup Article").with(0);
+    world.run(remedy(&problem(&world, "", "backups"))).with(0);
+    world.run("status").with(0);
+    problem(&world, "--max-age 1ns", "backups");
+    problem(&world, "--max-drill-age 8d", "drill");
+    world
+        .run("col clear Article --method by-id --force")
+        .with(0);
+    world.run("col backup --all --verify").with(0);
+    world.run(remedy(&problem(&world, "", "shrunk"))).with(0);
+    world.run("status").with(0);
+    world.run("col rm Article --force").with(0);
+    world.run(remedy(&problem(&world, "", "shrunk"))).with(0);
+    world.run("status").with(0);
+}
+
+#[test]
+fn a_thousand_collections_fit_on_one_screen_with_problems_first() {
+    let world = safe_world();
+    for name in (0..1000).map(|number| format!("C{number}")) {
+        world.store().create(&sample_definition(&name)).unwrap();
+        world.store().set_read_only(&name, true);
+    }
+    let before = world.sandbox.requests().len();
+    let text = world.run("status").with(13).stdout;
+    assert!(world.sandbox.requests().len() - before < 20);
+    assert!(
+        text.lines().count() < 20 && text.contains("and 997 more") && text.contains("shards (998)"),
+        "{text}"
+    );
+    assert!(text.rfind("PROBLEM") < text.find("\nok "), "{text}");
+}
+
+#[test]
+fn without_the_server_the_archives_are_still_shown() {
+    let world = safe_world();
+    world.sandbox.refuse_connections(Duration::from_secs(3600));
+    let text = world.run("status --wait-for-server 1ms").with(13).stdout;
+    assert!(
+        text.starts_with("PROBLEM  server") && text.contains("can restore Article: 6 objects"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_killed_backup_shows_as_a_job_with_tenants_left_active() {
+    let world = safe_world();
+    let (store, mut definition) = (world.store(), sample_definition("Tenanted"));
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    store.create(&definition).unwrap();
+    store.add_tenant("Tenanted", "cold", Activity::Hot);
+    store.fill("Tenanted", 3, 4, 1);
+    store.set_activity("Tenanted", "cold", Activity::Cold);
+    world.run_killed(
+        "col backup --all --activate-tenants --verify",
+        1,
+        ("PUT", "/v1/schema/Tenanted/tenants"),
+        Moment::After,
+    );
+    problem(&world, "", "jobs");
+    world.run(remedy(&problem(&world, "", "tenants"))).with(0);
+    world.run("status").with(0);
+}
+
+#[test]
+fn a_standby_may_lag_only_so_far() {
+    let world = safe_world();
+    world.run("col copy Article Spare --sync").with(0);
+    assert!(
+        world
+            .run("status Article")
+            .with(0)
+            .stdout
+            .contains("behind")
+    );
+    world
+        .run(remedy(&problem(
+            &world,
+            "Article --max-lag 1ns",
+            "standbys",
+        )))
+        .with(0);
+}
+
+#[test]
+fn status_and_health_name_read_only_shards() {
+    let world = safe_world();
+    world.store().set_read_only("Article", true);
+    assert_eq!(
+        problem(&world, "", "shards")["collections"],
+        json!(["Article"])
+    );
+    assert!(
+        world
+            .run("health")
+            .with(0)
+            .stdout
+            .contains("1 shard of Article")
+    );
+}

@@ -1,0 +1,59 @@
+//! Hints for mistyped commands, variables and addresses.
+
+use std::time::Duration;
+
+use support::program::{World, start};
+
+#[test]
+fn no_suggestion_leads_to_a_deletion() {
+    let world = World::with(1);
+    for words in [
+        "jobs rm 7",
+        "backups clear",
+        "col clean Article",
+        "prune",
+        "col rm Article --forse",
+        "col rm Article2 --force",
+    ] {
+        let said = world.run(words).stderr;
+        assert!(
+            said.contains("hint:") && !said.contains("did you mean") && !said.contains("--force"),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn a_restore_of_a_collection_names_latest() {
+    let world = World::with(1);
+    world.run("col backup Article").with(0);
+    for words in ["col restore Article", "col restore Article --from backups"] {
+        assert!(world.run(words).with(10).stderr.contains("add --latest"));
+    }
+}
+
+#[test]
+fn only_a_variable_near_a_known_one_gets_a_warning() {
+    let world = World::with(1);
+    let mut command = world.command("jobs ls");
+    for name in ["ENCRPYT_TO", "ENCRYPT", "ENCRYPT_TO", "JOB", "OUR_TEAM"] {
+        command.env(format!("ELYSIACTL_{name}"), "x");
+    }
+    let said = start(command).wait().with(0).stderr;
+    let counts =
+        ["warning:", "did you mean `ELYSIACTL_ENCRYPT_TO`?"].map(|it| said.matches(it).count());
+    assert_eq!(counts, [2, 2], "{said}");
+}
+
+#[test]
+fn the_first_retry_has_the_hint() {
+    let world = World::with(1);
+    world.sandbox.refuse_connections(Duration::from_secs(3600));
+    let said = world.start("col backup Article").says("attempt 3");
+    assert_eq!(
+        said.matches("hint: start the server or check --url")
+            .count(),
+        1,
+        "{said}"
+    );
+}
