@@ -13,7 +13,10 @@ fn a_restore_keeps_six_batches_in_flight() {
     let world = World::with(0);
     world.store().fill("Wide", 5_000, 2, 1);
     let far = Relay::far_from(&world.sandbox.url(), Duration::from_millis(20)).url;
-    let server = format!("--url {far} --grpc-url {}", world.sandbox.grpc_url());
+    let server = format!(
+        "--transport grpc --url {far} --grpc-url {}",
+        world.sandbox.grpc_url()
+    );
     let archive = world
         .run(&format!("col backup Wide -o out --batch-size 100 {server}"))
         .with(0)

@@ -1,5 +1,6 @@
 //! A link to an object store that never carries the upload of a whole part.
 
+use age::secrecy::ExposeSecret as _;
 use support::object_store::ObjectStore;
 use support::program::{World, start};
 
@@ -7,12 +8,16 @@ use crate::network::relay::Relay;
 
 #[test]
 fn parts_shrink_until_they_pass_between_two_cuts() {
+    let key = age::x25519::Identity::generate();
+    let encrypted = format!("--differential --encrypt-to {}", key.to_public());
     for flags in [
+        encrypted.as_str(),
         "--checkpoint s3://backups/jobs",
         "--format parquet --append-only",
     ] {
         let (world, store) = (World::with(0), ObjectStore::start());
         world.store().fill("Wide", 100, 512, 1);
+        std::fs::write(world.at("key"), key.to_string().expose_secret()).unwrap();
         let run = |words: &str, url: &str| {
             let mut command = world.command(words);
             command
@@ -26,7 +31,10 @@ fn parts_shrink_until_they_pass_between_two_cuts() {
         );
         let archive = run(&backup, &Relay::to(&url, 100_000).url).path();
         run(
-            &format!("col restore {} --name Copy --verify", archive.display()),
+            &format!(
+                "col restore {} --name Copy --verify --decrypt-with key",
+                archive.display()
+            ),
             &url,
         );
         world.assert_equal("Wide", "Copy");
