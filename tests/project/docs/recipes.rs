@@ -22,7 +22,7 @@ struct Recipe {
     /// The exit codes after which the scheduler starts the command again.
     restarts_after: Vec<i32>,
     most_starts: usize,
-    /// False if each start has an empty state folder, as a pod without a volume has.
+    /// False if each start has an empty state directory, as a pod without a volume has.
     keeps_state: bool,
     /// The text of its config.toml.
     profile: String,
@@ -113,6 +113,11 @@ fn shell(world: &World, line: &str) -> Command {
 }
 
 impl Recipe {
+    fn install(&self, world: &World) {
+        std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+        std::fs::write(world.at("config/elysiactl/config.toml"), &self.profile).unwrap();
+    }
+
     /// The exit codes of all starts of one night.
     fn night(&self, world: &World) -> Vec<i32> {
         let mut codes = Vec::new();
@@ -131,8 +136,7 @@ impl Recipe {
 
     fn survives_nights_with_failures(&self) {
         let world = world();
-        std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
-        std::fs::write(world.at("config/elysiactl/config.toml"), &self.profile).unwrap();
+        self.install(&world);
         let faults = world.sandbox.faults();
         let archives = |collection: &str| {
             let listed = world.run(&format!("backups ls {collection} --json"));
@@ -189,9 +193,19 @@ fn the_line_in_the_readme() {
     once(&line).survives_nights_with_failures();
 }
 
+/// The line and the backups that `config init` gives in the manual.
+fn crontab() -> Recipe {
+    let page = read("docs/howto/nightly.md");
+    let table = &page[page.find("[profile.default.backup]").unwrap()..];
+    Recipe {
+        profile: table.split("```").next().unwrap().replace("/home/me", "~"),
+        ..once(after(&page, "30 2 * * * /home/me/bin/"))
+    }
+}
+
 #[test]
 fn the_crontab() {
-    once(after(&read("docs/howto/nightly.md"), "30 2 * * * ")).survives_nights_with_failures();
+    crontab().survives_nights_with_failures();
 }
 
 #[test]
@@ -376,7 +390,8 @@ fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_
     ] {
         let (first, second) = (world(), world());
         second.run("col rm Article Tenanted --force").with(0);
-        assert_eq!(once(after(&page, "30 2 * * * ")).night(&first), [0]);
+        crontab().install(&first);
+        assert_eq!(crontab().night(&first), [0]);
         let check = "backups check --max-drill-age 8d";
         first.run(check).with(13);
         std::os::unix::fs::symlink(first.at("backups"), second.at("backups")).unwrap();

@@ -90,6 +90,11 @@ impl Scene {
             .output()
             .unwrap();
         let mut text = String::from_utf8_lossy(&ended.stdout).into_owned();
+        // The line for cron names the program by its real path.
+        let real = std::fs::canonicalize(program.get_program()).unwrap();
+        for path in [format!("'{}'", real.display()), real.display().to_string()] {
+            text = text.replace(&path, "/home/me/bin/elysiactl");
+        }
         for (shown, here) in &addresses {
             text = text.replace(here.as_str(), shown);
         }

@@ -4,3 +4,105 @@
 exec 2>&1
 set +m
 unset ELYSIACTL_TRANSPORT XDG_CONFIG_HOME XDG_STATE_HOME
+
+config=~/.config/elysiactl/config.toml
+mkdir -p "${config%/*}"
+
+# Writes an object with this name into a collection, as another program would. Further arguments are flags.
+write() {
+  echo "{\"id\": \"$1\", \"properties\": {\"title\": \"$1\"}}" > object.jsonl
+  elysiactl col restore object.jsonl --derive-ids --merge --force --state-dir "application-$1" --name "${@:2}"
+}
+
+one_night() {
+  elysiactl config init --url http://localhost:8080 --grpc-url http://localhost:50051 --output ~/backups
+  elysiactl col backup
+}
+
+new_collection() {
+  elysiactl col copy Article Author
+}
+
+bad_import() {
+  elysiactl col copy Article Shop --tenant-for-all north
+  one_night
+  elysiactl col clear Shop --tenant north --where 'score < 0.1' --force
+  write mistake Shop --tenant-for-all north
+}
+
+two_profiles() {
+  unset WEAVIATE_URL WEAVIATE_GRPC_URL
+  cat > "$config" << END
+[profile.main]
+url = "http://localhost:8080"
+grpc_url = "http://localhost:50051"
+[profile.spare]
+url = "http://spare:8080"
+grpc_url = "http://spare:50051"
+END
+}
+
+two_clusters() {
+  two_profiles
+  elysiactl col copy main:Article spare:Article
+}
+
+standby_and_a_new_object() {
+  two_profiles
+  elysiactl col copy 'main:*' --to spare: --sync
+  write first Article --profile main
+}
+
+write_to_the_spare() {
+  write second Article --profile spare
+}
+
+notes_with_a_model() {
+  cat > notes.json << END
+{"schema": {"class": "Note", "vectorizer": "text2vec-ollama", "moduleConfig": {"text2vec-ollama": {"model": "all-minilm"}},
+            "properties": [{"name": "title", "dataType": ["text"]}]},
+ "objects": [{"id": "one", "properties": {"title": "tide"}, "vector": [1, 0]},
+             {"id": "two", "properties": {"title": "ember"}, "vector": [0, 1]}]}
+END
+  elysiactl col restore notes.json --derive-ids
+}
+
+# Puts a script in the place of a program.
+stand_in() {
+  printf '#!/bin/sh\n%s\n' "$2" > "bin/$1"
+  chmod +x "bin/$1"
+}
+
+identity_provider() {
+  stand_in curl "echo '{\"access_token\": \"token\"}'"
+  command -v jq || stand_in jq "cut -d '\"' -f 4"
+  unset WEAVIATE_URL WEAVIATE_GRPC_URL
+  cat > "$config" << 'END'
+[profile.default]
+url = "http://localhost:8080"
+grpc_url = "http://localhost:50051"
+api_key_command = "curl -fsS https://login.example.com/token -d grant_type=client_credentials -d @$HOME/client.form | jq -er .access_token"
+END
+}
+
+second_site() {
+  command -v rclone || stand_in rclone "cp -R \"\$2\" \"\$3\""
+  export RCLONE_CONFIG=/dev/null
+  one_night
+}
+
+lost_server() {
+  for _ in 1 2; do
+    elysiactl col backup --all -o s3://my-bucket/weaviate --with-access --verify
+  done
+  rm -r ~/.local/state
+  export WEAVIATE_URL=http://spare:8080 WEAVIATE_GRPC_URL=http://spare:50051
+}
+
+damaged_archive() {
+  elysiactl col rm Article --force
+  rm -rf ~/.local/state keys.json
+  local archives=("$BUCKET_FOLDER"/weaviate/Article_*)
+  local parts=("${archives[-1]}"/objects/*)
+  printf damage | dd of="${parts[0]}" bs=1 seek=100 conv=notrunc
+}
