@@ -157,8 +157,13 @@ impl Drills {
     }
 
     fn last_of(&self, found: &CheckedCollection) -> Option<&DrillMark> {
-        let (mut marks, found) = (self.0.iter(), &found.freshness);
-        marks.rfind(|it| it.collection == found.collection && it.cluster == found.cluster)
+        let CheckedCollection {
+            freshness,
+            archived,
+            ..
+        } = found;
+        let mut own = self.0.iter().filter(|it| it.cluster == freshness.cluster);
+        own.rfind(|it| it.collection == freshness.collection || archived.contains(&it.collection))
     }
 }
 

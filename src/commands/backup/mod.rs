@@ -1,5 +1,6 @@
 //! `col backup`: writes a collection to an archive.
 
+pub(super) mod alias;
 mod blocked_writes;
 mod by_index;
 mod comparison;
@@ -436,7 +437,7 @@ impl Operation for BackupOperation<'_> {
             session,
         };
         let outcome = session
-            .run_part(&verb, claimed, request.collection.as_str())
+            .run_part(&verb, claimed, alias::typed_name(&before))
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;

@@ -93,6 +93,14 @@ pub(crate) fn choose_archives(
         }
     }
     listing.check_cluster(choice.scope.cluster.as_deref())?;
+    listing.file_under_aliases(&[&choice.scope.collections[..], &choice.exclude[..]]);
+    let mut replacements = by_collection(session, &choice.replacements)?;
+    for Archived { entry, .. } in &listing.archives {
+        if let Some((name, _)) = replacements.iter().find(|it| it.1.ends_with(&entry.file)) {
+            let path = replacements.remove(&name.clone());
+            replacements.extend(path.map(|path| (entry.collection.clone(), path)));
+        }
+    }
     let chooser = Chooser {
         session,
         storage: &*storage,
@@ -102,7 +110,7 @@ pub(crate) fn choose_archives(
             exclude: choice.exclude.clone(),
             with_references: false,
         },
-        replacements: by_collection(session, &choice.replacements)?,
+        replacements,
         runs,
     };
     chooser.warn_of_idle_patterns(&listing);
@@ -194,6 +202,9 @@ impl Chooser<'_> {
         }
         let names = &self.selector.names;
         listing.check_readable(names)?;
+        if names.is_empty() {
+            listing.exclude(&listing.superseded());
+        }
         let chosen = listing.choose(names)?;
         if chosen.is_empty() {
             return Err(match self.selector.exclude.is_empty() {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::{Entry, RunMember, RunRecord, is_in_future};
+use crate::commands::inventory::alias_tag::stored_name;
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::choice::describe;
 use crate::commands::inventory::history::GroupHistory;
@@ -35,6 +36,8 @@ pub struct Freshness {
 /// A collection as `backups check` judges it.
 pub(crate) struct CheckedCollection {
     pub freshness: Freshness,
+    /// The collections in its archives, which differ from its name if that is an alias.
+    pub archived: BTreeSet<String>,
     /// The id of the last run that has meant it, if there is no good archive from that run or from a later time.
     pub missed_by: Option<String>,
     /// The damage in the roles and users of that run.
@@ -70,13 +73,18 @@ pub(crate) fn check_collections(
         listing.check_readable(&[])?;
         return Err(none_at(&*storage));
     }
+    listing.file_under_aliases(&[&scope.collections[..], exclude]);
+    let mut exclude = exclude.to_vec();
+    if scope.collections.is_empty() {
+        exclude.extend(listing.superseded());
+    }
     let selector = Selector {
         names: scope.collections.clone(),
         all: scope.collections.is_empty(),
-        exclude: exclude.to_vec(),
+        exclude,
         with_references: false,
     };
-    listing.exclude(exclude);
+    listing.exclude(&selector.exclude);
     listing.check_readable(&scope.collections)?;
     // A collection that was never backed up has no fresh archive.
     let as_stale = |error: Error| match error.kind() {
@@ -147,6 +155,10 @@ pub(super) fn judge_collections(
         }
     }
     let judge = |((collection, cluster), mut archives): ((String, String), Vec<Archived>)| {
+        let archived = archives
+            .iter()
+            .map(|it| stored_name(&it.entry).to_owned())
+            .collect();
         // An archive from the future does not hide a recent one.
         let recent = archives
             .iter()
@@ -163,6 +175,7 @@ pub(super) fn judge_collections(
         let missed = meant.filter(|run| entry.is_none_or(|entry| runs.is_before(entry, run)));
         let is_fresh = missed.is_none() && entry.is_some_and(|it| is_recent(it.timestamp));
         CheckedCollection {
+            archived,
             missed_by: missed.map(|run| run.id.clone()),
             damage: meant.and_then(|run| damage.get(&run.id).cloned()),
             freshness: Freshness {

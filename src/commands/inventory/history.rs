@@ -8,6 +8,7 @@ use std::path::Path;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::catalog::{Entry, Group, Loss, Sources, accepted_key, is_in_future, losses};
+use crate::commands::inventory::alias_tag::{alias_of, stored_name};
 use crate::commands::inventory::earlier::Shrinkage;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::protected::Reasons;
@@ -88,7 +89,20 @@ impl<'a> GroupHistory<'a> {
 
     /// The lists of archives that can replace each other, each with the oldest one first.
     pub fn of_each_source(&self) -> Vec<Vec<usize>> {
+        if self.is_switched() {
+            return vec![self.dated.clone()];
+        }
         self.sources.histories()
+    }
+
+    /// True if each source has another name. Then an alias has moved between them, perhaps back and forth.
+    fn is_switched(&self) -> bool {
+        let ends = self.sources.ends();
+        let by_alias = ends
+            .iter()
+            .map(|at| self.entry(*at))
+            .filter(|it| alias_of(it).is_some());
+        ends.len() > 1 && BTreeSet::from_iter(by_alias.map(stored_name)).len() == ends.len()
     }
 
     /// The losses of one source that nobody has accepted.
@@ -168,12 +182,20 @@ impl<'a> GroupHistory<'a> {
             let why = format!("it shows the loss since `{}`", self.entry(it.before()).file);
             held.push((it.places[it.loss.proof], why));
         }
-        for at in self.sources.proofs() {
+        for at in self
+            .sources
+            .proofs()
+            .into_iter()
+            .filter(|_| !self.is_switched())
+        {
             held.push((at, "it shows that two clusters share its name".to_owned()));
         }
         for at in self.awaited(session) {
-            let why =
-                "newer archives are of a collection that was created again, or of another cluster";
+            let why = if self.is_switched() {
+                "the alias now leads to another collection"
+            } else {
+                "newer archives are of a collection that was created again, or of another cluster"
+            };
             held.push((at, why.to_owned()));
         }
         for &at in &self.misdated {
@@ -253,7 +275,8 @@ pub(crate) fn accept_losses(
     wanted: &[String],
 ) -> Result<Vec<String>> {
     let storage = open(from, &session.context().policy)?;
-    let listing = Listing::read(&storage)?;
+    let mut listing = Listing::read(&storage)?;
+    listing.file_under_aliases(&[]);
     let find = |wanted: &String| Ok(listing.find(session, wanted)?.entry.file.clone());
     let files = wanted.iter().map(find).collect::<Result<Vec<String>>>()?;
     if session.is_dry_run {

@@ -3,6 +3,8 @@
 //! Every decision lists the destination and opens the header and the table of contents of each archive. Only `ls` uses
 //! the catalogue file instead.
 
+pub(super) mod alias_tag;
+mod aliases;
 mod archived;
 mod choice;
 mod details;

@@ -104,6 +104,7 @@ pub(crate) fn plan_removal(
     let storage = open(&request.from, &session.context().policy)?;
     let mut listing = Listing::read(&storage)?;
     listing.warn(session);
+    listing.file_under_aliases(&[]);
     let named = listing.find(session, wanted)?.clone();
     listing
         .archives
@@ -150,6 +151,7 @@ fn plan(
     let mut listing = Listing::read(&storage)?;
     listing.warn(session);
     listing.warn_if_empty(session, &*storage);
+    listing.file_under_aliases(&[&request.scope.collections[..]]);
     listing.narrow(&request.scope)?;
     if !request.groups_of.is_empty() {
         let is_named = |it: &&Archived| request.groups_of.contains(&it.entry.file);

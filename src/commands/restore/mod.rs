@@ -294,7 +294,7 @@ pub(super) fn restore<'a>(
 
 /// True if there is an unfinished job about the same archives and collections, or if nobody can tell.
 fn may_continue(session: &Session, identity: &Identity) -> bool {
-    let Ok(jobs) = session.state.jobs() else {
+    let Ok(jobs) = session.state.unsettled_jobs() else {
         return true;
     };
     let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());

@@ -345,6 +345,12 @@ async fn run_member(
                 Follow::IfOld
             };
             let storage = options.storage_among(driver.session, places)?;
+            let error =
+                match backup::back_up(driver, server, &options, storage.clone(), follow).await {
+                    Ok(outcome) => return Ok(outcome),
+                    Err(error) => error,
+                };
+            let options = Box::pin(backup::alias::follow(driver, server, options, error)).await?;
             backup::back_up(driver, server, &options, storage, follow).await
         }
         Work::Clear(all) => clear::clear(driver, server, &all[number], None).await,

@@ -56,7 +56,7 @@ impl Recorded {
     pub fn to_resume(jobs: &StateDir, job: &State) -> Result<Self> {
         let id = &job.job;
         if let Some(run) = RunState::of_job(jobs, job)?
-            && run.status(&jobs.jobs()?) != RunStatus::Done
+            && run.status(&jobs.unsettled_jobs()?) != RunStatus::Done
         {
             let mut recorded = Recorded::of_run(jobs, run)?;
             recorded.is_trusted &= is_own(&jobs.folder(id));
@@ -71,7 +71,7 @@ impl Recorded {
         let id = &run.id;
         // Refuses a run that another process works on.
         let _locked = jobs.open_run(id)?;
-        if run.status(&jobs.jobs()?) == RunStatus::Done {
+        if run.status(&jobs.unsettled_jobs()?) == RunStatus::Done {
             let message = format!("run {id} is done; there is nothing to resume");
             return Err(Error::new(Kind::Usage, message));
         }

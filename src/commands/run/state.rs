@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::commands::backup::alias::typed_name;
 use crate::commands::run::outcomes::is_resumable;
 use crate::commands::session::notes::RUN;
 use crate::error::{Error, Kind, Result};
@@ -74,7 +75,8 @@ impl RunState {
 
     /// True if the job belongs to this run.
     pub fn has(&self, job: &State) -> bool {
-        self.has_started(job) && self.collections.iter().any(|name| name == job.collection())
+        let own = typed_name(job);
+        self.has_started(job) && self.collections.iter().any(|name| name == own)
     }
 
     /// True also for the job of a collection that the run's pattern no longer matches.
@@ -92,9 +94,11 @@ impl RunState {
     /// The job that is to do the work for a collection: the unfinished one, or else the last one.
     pub fn job_for<'a>(&'a self, jobs: &'a [Listed], collection: &str) -> Option<&'a State> {
         let is_for =
-            |job: &&State| job.spec.identity.kind == self.kind && job.collection() == collection;
-        self.members(jobs)
+            |job: &&State| job.spec.identity.kind == self.kind && typed_name(job) == collection;
+        let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());
+        states
             .filter(is_for)
+            .filter(|job| self.has(job))
             .max_by_key(|job| !job.is_done)
     }
 

@@ -19,7 +19,6 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_block};
 use crate::commands::live::obligations::{self, drain};
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{Job, Verdict};
 use crate::journal::Note;
 use crate::model::CollectionName;
@@ -493,18 +492,7 @@ impl Member<'_> {
         let Some(alias) = self.alias()? else {
             return Ok(());
         };
-        self.target.guard.check().await?;
-        let (client, name) = (&self.target.client, &self.target.name);
-        let switch = || client.point_alias(&alias, name);
-        match policy.run("switch the alias", switch).await {
-            // Only the reply may be lost.
-            Err(error) if !self.alias_leads_to_target().await.unwrap_or(false) => Err(error),
-            _ => {
-                let note = format!("alias `{alias}` now leads to `{name}`");
-                self.session.reporter.event(&Event::Note(&note));
-                Ok(())
-            }
-        }
+        self.target.switch_alias(policy, &alias).await
     }
 }
 

@@ -1,0 +1,71 @@
+//! `col backup ALIAS`: the job saves the collection that the alias leads to. Its run and its metrics keep the alias as
+//! its name, so that they continue after a switch.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::commands::backup::request::identity;
+use crate::commands::driver::Driver;
+use crate::commands::inventory::alias_tag::ALIAS_TAG;
+use crate::commands::request::BackupOptions;
+use crate::commands::session::server::Server;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::journal::State;
+use crate::weaviate::{Collection, Role};
+
+/// The collection of a job as the user has named it.
+pub(in crate::commands) fn typed_name(job: &State) -> &str {
+    let mut tags = job
+        .spec
+        .identity
+        .setting("tags")
+        .unwrap_or_default()
+        .split(',');
+    tags.find_map(|tag| tag.strip_prefix(ALIAS_TAG))
+        .unwrap_or(job.collection())
+}
+
+/// The options for the collection behind an alias, if that is why a backup has ended with this `refusal`. Other backups
+/// thus need no request for it.
+pub(in crate::commands) async fn follow(
+    driver: &Driver<'_>,
+    server: &Server,
+    mut options: BackupOptions,
+    refusal: Error,
+) -> Result<BackupOptions> {
+    // The tasks of a partitioned job could meet different collections.
+    if refusal.kind() != Kind::Usage
+        || identity(&options).is_err()
+        || driver.request.partition.is_some()
+    {
+        return Err(refusal);
+    }
+    let (session, client, alias) = (
+        driver.session,
+        server.client(Role::Source)?,
+        options.collection.clone(),
+    );
+    let policy = session.context().policy;
+    let Collection::Alias(real) = policy
+        .run("find the collection", || client.collection(&alias))
+        .await?
+    else {
+        return Err(refusal);
+    };
+    if driver.request.work.members().contains(&&real) {
+        return Err(refusal.with_hint(format!(
+            "`{real}` is selected, too; leave one of the two names out"
+        )));
+    }
+    session
+        .reporter
+        .event(&Event::Note(&format!("alias `{alias}` leads to `{real}`")));
+    // Archives of different collections are ordered by their starts, which have whole seconds.
+    let passed = u64::from(Timestamp::now().subsec_millisecond().unsigned_abs());
+    tokio::time::sleep(Duration::from_millis(1_000 - passed)).await;
+    options.labels.tags.push(format!("{ALIAS_TAG}{alias}"));
+    options.collection = real;
+    Ok(options)
+}

@@ -1,0 +1,87 @@
+//! The archives of an alias are one series, also across switches.
+
+use support::program::{Moment, World};
+
+use super::assert_says;
+
+fn collections(world: &World) -> Vec<String> {
+    let archives = world.archives("out").into_iter();
+    archives
+        .map(|it| it.split('_').next().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+fn retention_checks_and_restores_follow_a_switch_and_a_return() {
+    let world = World::with(10);
+    world.store().fill("Another", 8, 4, 1);
+    world.store().fill("Note", 2, 4, 1);
+    let night = |name: &str| {
+        world.store().add_alias("Live", name);
+        let ended = world
+            .run("col backup Live Note -o out --verify --keep-last 3 --metrics-file night.prom");
+        assert!(!ended.stderr.contains("warning"), "{ended:#?}");
+        ended.with(0);
+    };
+    ["Article", "Another"].into_iter().for_each(night);
+    let check = world
+        .run("backups check --from out --max-age 1d --json")
+        .with(0)
+        .json();
+    let checked = check.iter().filter_map(|it| it["collection"].as_str());
+    assert!(checked.eq(["Live", "Note"]), "{check:#?}");
+    world
+        .run("backups check Live --from out --max-age 1d")
+        .with(0);
+    for (suffix, choice) in ["--latest Live", "--latest", "--run latest"]
+        .iter()
+        .enumerate()
+    {
+        world
+            .run(&format!(
+                "col restore --from out {choice} --name-suffix {suffix}"
+            ))
+            .with(0);
+        assert_eq!(
+            ["Another", "Article"].map(|it| world.store().count(&format!("{it}{suffix}"))),
+            [8, 0]
+        );
+    }
+    world
+        .run("col restore --from out --latest Article --name Old")
+        .with(0);
+    assert_eq!(world.store().count("Old"), 10);
+    let metrics = std::fs::read_to_string(world.at("night.prom")).unwrap();
+    assert!(
+        metrics.contains("\"Live\"") && !metrics.contains("\"Article\""),
+        "{metrics}"
+    );
+
+    ["Article"; 3].into_iter().for_each(night);
+    assert_eq!(
+        collections(&world)[..4],
+        ["Article", "Article", "Article", "Note"]
+    );
+}
+
+#[test]
+fn nights_may_change_from_the_name_of_a_collection_to_its_alias() {
+    let world = World::with(10);
+    world.store().add_alias("Live", "Article");
+    world.run("col backup Article -o out").with(0);
+    world.store().fill("Article", 2, 4, 2);
+    world.store().fill("Note", 2, 4, 1);
+    world.run_killed(
+        "col backup Live Note -o out --batch-size 1 --workers 1",
+        8,
+        ("GET", "/v1/objects?"),
+        Moment::Before,
+    );
+    let resumed = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
+    assert_says(&resumed.with(0), "alias `Live` leads to `Article`");
+    assert_eq!(collections(&world), ["Article", "Article", "Note"]);
+    world
+        .run("col restore --from out --latest --name-suffix Copy")
+        .with(0);
+    assert_eq!(world.store().count("ArticleCopy"), 12);
+}
