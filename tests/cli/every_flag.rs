@@ -191,7 +191,7 @@ const RESTORE: &[Case] = &[
         &["--switch-alias Current"],
     ),
     (
-        "--from {in} latest:Author --name Article --force --decrypt-with {keys}/private",
+        "--from {in} latest:Article --name Author --batch-size 1 --workers 1 --force --decrypt-with {keys}/private",
         &[
             "--replace",
             "--backup-to out",
@@ -596,7 +596,8 @@ impl<'a> Stage<'a> {
 
     fn resume(&self, more: &str) -> BTreeSet<String> {
         let line = self.line;
-        let job = &self.world.jobs()[0].job;
+        let jobs = self.world.jobs();
+        let job = &jobs.iter().min_by_key(|job| job.is_done).unwrap().job;
         let state = self.world.state_dir();
         let mut command = self.world.command(&format!(
             "jobs resume {job} --state-dir {} {more}",
