@@ -22,6 +22,16 @@ impl Listing {
             .sort_by_cached_key(|it| (it.entry.collection.clone(), it.entry.timestamp));
     }
 
+    /// Changes the name of a collection to the alias under which its archives are filed, if there is one.
+    pub(super) fn rename_to_alias(&self, name: &mut String) {
+        let mut entries = self.archives.iter().map(|it| &it.entry);
+        if let Some(entry) =
+            entries.rfind(|it| alias_of(it).is_some() && stored_name(it) == name.as_str())
+        {
+            name.clone_from(&entry.collection);
+        }
+    }
+
     /// The names whose collection was backed up later under another name: an alias in the place of its own, or the
     /// other way round. A command for everything leaves them out.
     pub(super) fn superseded(&self) -> Vec<String> {

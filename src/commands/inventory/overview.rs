@@ -48,6 +48,9 @@ impl Overview {
         };
         let runs = Runs::read(session, &*storage, Some(cluster))?;
         let (mut listing, now) = (Listing::read(&storage)?, Timestamp::now());
+        if !selector.all {
+            listing.file_under_aliases(&[&selector.names[..], &selector.exclude[..]]);
+        }
         // Archives of earlier versions do not name their cluster.
         let is_own = |name: &str| name.is_empty() || name == cluster;
         let clusters = listing.archives.iter().map(|it| &it.entry.cluster);
@@ -57,6 +60,9 @@ impl Overview {
             .retain(|it| is_own(&it.entry.cluster) && selector.selects(&it.entry.collection));
         let mut drills = DrillMark::among(&*storage, listing.names.keys().map(String::as_str))?;
         drills.retain(|it| is_own(&it.cluster));
+        drills
+            .iter_mut()
+            .for_each(|it| listing.rename_to_alias(&mut it.collection));
         let verified = listing.archives.iter().filter(|it| {
             it.status() == Status::Verified
                 && it.entry.is_of_everything()
