@@ -215,9 +215,10 @@ fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
 fn context(error: &clap::Error, kind: ContextKind) -> String {
     match error.get(kind) {
         Some(ContextValue::String(text)) => text.clone(),
-        // The first suggestion is the most similar.
+        // If the most similar one, which is the last, deletes, the others are not what was meant.
         Some(ContextValue::Strings(texts)) if kind == ContextKind::SuggestedSubcommand => {
-            texts.first().cloned().unwrap_or_default()
+            let nearest = texts.last().filter(|it| suggestions::is_harmless(it));
+            nearest.and(texts.first()).cloned().unwrap_or_default()
         }
         Some(ContextValue::Strings(texts)) => texts.join(" "),
         Some(ContextValue::StyledStr(text)) => text.to_string(),

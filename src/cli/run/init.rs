@@ -7,7 +7,7 @@ use serde_json::json;
 use toml_edit::Array;
 
 use super::{Done, Run, connect};
-use crate::archive::encryption::keyring;
+use crate::archive::encryption::{encrypt_for, keyring};
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::RULES;
 use crate::cli::config::edit::ProfileEdit;
@@ -327,7 +327,7 @@ fn try_keys(run: &Run) -> Result<String> {
     let words = match run.encrypt_to()? {
         None => "archives are not encrypted; --encrypt-to changes that",
         Some(to) if to.keys.is_empty() => "archives are encrypted with the passphrase",
-        Some(to) if to.keys.iter().any(|it| keyring::known(it).is_some()) => {
+        Some(to) if keyring::open(&encrypt_for(&to.keys, b"trial")?).is_some() => {
             "archives are encrypted, and the private key opens them"
         }
         Some(_) if run.line.given("decrypt_with").is_none() => {

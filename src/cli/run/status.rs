@@ -157,10 +157,10 @@ impl Run {
 }
 
 fn lines(finding: &Finding) -> String {
-    let mark = match (finding.is_problem, &finding.remedy) {
+    let mark = match (finding.is_problem, finding.is_note) {
         (true, _) => "PROBLEM",
-        (false, Some(_)) => "warning",
-        (false, None) => "ok",
+        (false, true) => "note",
+        (false, false) => "ok",
     };
     let mut text = format!(
         "{mark:7}  {:11}  {}",

@@ -133,7 +133,7 @@ fn deleted(
     let missed = names.iter().filter(|it| expected.contains(*it));
     let missed = Vec::from_iter(missed.map(|it| format!(" {it}"))).concat();
     if missed.is_empty() && !expected.is_empty() {
-        return Some(Finding::fact("backups", message).about(&names));
+        return Some(Finding::note("backups", message).about(&names));
     }
     let RemedyWords {
         profile,
@@ -175,12 +175,15 @@ fn restorable(request: &StatusRequest, overview: &Overview) -> Vec<Finding> {
             few(&others)
         ),
     };
-    let mut all = vec![Finding::fact("destination", message).about(&names)];
+    let mut all = vec![Finding {
+        is_note: names.is_empty(),
+        ..Finding::fact("destination", message).about(&names)
+    }];
     if !overview.unreadable.is_empty() {
         let files = few(&Vec::from_iter(
             overview.unreadable.iter().map(String::as_str),
         ));
-        all.push(Finding::fact(
+        all.push(Finding::note(
             "destination",
             format!("not counted, because they cannot be opened: {files}"),
         ));
@@ -234,7 +237,7 @@ fn drills(request: &StatusRequest, marks: &[DrillMark], expected: &BTreeSet<&str
             format!("{count} passed, at most {age} ago"),
         ));
     } else if all.is_empty() {
-        all.push(Finding::fact("drill", "none yet"));
+        all.push(Finding::note("drill", "none yet"));
     }
     all
 }

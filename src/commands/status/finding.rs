@@ -16,6 +16,9 @@ const MOST_NAMED: usize = 3;
 pub(crate) struct Finding {
     pub topic: &'static str,
     pub is_problem: bool,
+    /// True for what is neither a problem nor good news.
+    #[serde(skip)]
+    pub is_note: bool,
     pub message: String,
     pub collections: Vec<String>,
     /// Every problem has one.
@@ -27,9 +30,17 @@ impl Finding {
         Finding {
             topic,
             is_problem: false,
+            is_note: false,
             message: message.into(),
             collections: Vec::new(),
             remedy: None,
+        }
+    }
+
+    pub fn note(topic: &'static str, message: impl Into<String>) -> Self {
+        Finding {
+            is_note: true,
+            ..Finding::fact(topic, message)
         }
     }
 

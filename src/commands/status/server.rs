@@ -79,7 +79,7 @@ impl ServerState {
             Ok(all) if all.is_empty() => return vec![Finding::fact("shards", "none is read-only")],
             Ok(all) => all,
             Err(error) if error.kind() == Kind::Unauthorised => {
-                return vec![Finding::fact(
+                return vec![Finding::note(
                     "shards",
                     "not checked: the key lacks `read_tenants`",
                 )];

@@ -52,7 +52,7 @@ impl Trial {
             (Transport::Rest, _) => self.findings.push(Finding::fact("grpc", "not used")),
             (Transport::Auto, Err(error)) => self.findings.push(Finding {
                 remedy: Some(remedy.to_owned()),
-                ..Finding::fact(
+                ..Finding::note(
                     "grpc",
                     format!("{error}; backups use REST, which is slower"),
                 )
@@ -68,10 +68,10 @@ impl Trial {
         let rules = policy.run("read the roles", || client.access_rules()).await;
         self.reads_access = rules.is_ok();
         let roles = match rules {
-            Ok(_) => "can be backed up".to_owned(),
-            Err(error) => format!("not backed up: {error}"),
+            Ok(_) => Finding::fact("roles", "can be backed up"),
+            Err(error) => Finding::note("roles", format!("not backed up: {error}")),
         };
-        self.findings.push(Finding::fact("roles", roles));
+        self.findings.push(roles);
     }
 
     /// Creates a folder that is missing.
