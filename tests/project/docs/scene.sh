@@ -10,7 +10,7 @@ mkdir -p "${config%/*}"
 
 # Writes an object with this name into a collection, as another program would. Further arguments are flags.
 write() {
-  echo "{\"id\": \"$1\", \"properties\": {\"title\": \"$1\"}}" > object.jsonl
+  echo "{\"id\": \"$1\", \"properties\": {\"title\": \"${title:-$1}\"}}" > object.jsonl
   elysiactl col restore object.jsonl --derive-ids --merge --force --state-dir "application-$1" --name "${@:2}"
 }
 
@@ -25,8 +25,9 @@ new_collection() {
 
 bad_import() {
   elysiactl col copy Article Shop --tenant-for-all north
+  write good Shop --tenant-for-all north
   one_night
-  elysiactl col clear Shop --tenant north --where 'score < 0.1' --force
+  title=spoilt write good Shop --tenant-for-all north
   write mistake Shop --tenant-for-all north
 }
 
