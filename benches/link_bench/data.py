@@ -59,8 +59,8 @@ class Data:
         with address.client() as client:
             collection = client.collections.create_from_dict(definition)
             collection = collection.with_consistency_level(weaviate.classes.config.ConsistencyLevel.ALL)
-            began, count = time.monotonic(), 0
             with collection.batch.fixed_size(batch_size=1000, concurrent_requests=4) as batch:
+                began, count = time.monotonic(), 0
                 while count < self.objects and time.monotonic() - began < seconds:
                     batch.add_object(**self.object(count))
                     count += 1
@@ -91,7 +91,8 @@ class Data:
 def read(address: Address, name: str, seconds: float) -> float:
     """The objects per second of the client's iterator, for about this time."""
     with address.client() as client:
+        objects = iter(client.collections.use(name).iterator(include_vector=True))
+        next(objects)
         began = time.monotonic()
-        objects = client.collections.use(name).iterator(include_vector=True)
         count = 1 + sum(1 for _ in itertools.takewhile(lambda _: time.monotonic() - began < seconds, objects))
         return count / (time.monotonic() - began)
