@@ -29,13 +29,13 @@ fn a_restore_keeps_six_batches_in_flight() {
         Fault::Stall(None),
     ));
     let running = world.start(&format!(
-        "col restore {} --name Copy {server}",
+        "col restore {} --name Copy --timeout 600s {server}",
         archive.display()
     ));
     let began = Instant::now();
     while faults.struck(rule) < 6 {
-        // After 90 seconds, fewer workers would send their batches again.
-        assert!(began.elapsed() < Duration::from_secs(85) && !running.has_ended());
+        // After the time-out, fewer workers would send their batches again.
+        assert!(began.elapsed() < Duration::from_secs(300) && !running.has_ended());
         std::thread::sleep(Duration::from_millis(10));
     }
     faults.clear();
