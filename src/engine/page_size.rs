@@ -13,7 +13,9 @@ use crate::sync::Mutex;
 const BYTES_IN_FLIGHT: usize = 48 << 20;
 /// Larger pages are not read faster and use more memory and CPU cache on both sides.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
-/// The page for a far sink. It usually holds a whole unit of an archive, whose memory is then free.
+/// The request for a far sink. Five of them are three times what 100 Mbit/s carry in 250 ms.
+const FAR_REQUEST_BYTES: usize = 2 << 20;
+/// The largest page for such a request. Vectors as decimal text need it.
 const FAR_PAGE_BYTES: usize = 5 << 20;
 /// The number of pages in memory per lane that a plan assumes.
 const USUAL_PAGES_PER_LANE: usize = 4;
@@ -106,9 +108,15 @@ impl PageSize {
         PageSize {
             ahead: 0,
             min_objects: 1,
-            bytes: FAR_PAGE_BYTES,
+            bytes: FAR_REQUEST_BYTES,
             ..self
         }
+    }
+
+    /// For a far sink, records that pages have this multiple of the bytes of their requests.
+    pub fn fit_requests(&mut self, multiple: f64) {
+        self.bytes = ((FAR_REQUEST_BYTES as f64 * multiple) as usize)
+            .clamp(FAR_REQUEST_BYTES, FAR_PAGE_BYTES);
     }
 
     pub fn budget(&self) -> Budget {

@@ -23,6 +23,9 @@ use crate::sync::Mutex;
 /// With fewer objects, about five pages, one lane is as fast as several.
 const WORTH_SEVERAL_LANES: u64 = 5_000;
 
+/// The additional workers of a far sink, because some always wait for the link. More would need too much memory.
+const FAR_WORKERS: usize = 2;
+
 /// The minimum time between two reports of the load.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
 
@@ -36,6 +39,8 @@ pub(super) struct Shared<S: Source, K: Sink> {
     pub rate_limiter: RateLimiter,
     /// The page size after the last page of any lane. A new lane starts with it.
     size: Mutex<PageSize>,
+    /// The bytes of the pages of the last batch, divided by those that the sink made of them.
+    pub page_multiple: Mutex<f64>,
     /// Cancelled when no new work may start, because of a signal or because a lane failed.
     pub halt: CancellationToken,
     pub workers: AtomicUsize,
@@ -84,12 +89,11 @@ impl<S: Source, K: Sink> Shared<S, K> {
         let total = job.expected;
         let workers = workers::<K>(context, total);
         let size = first_page_size::<S, K>(&context.tuning, workers, total);
-        // Half of the lanes of a far sink wait for the link.
-        let may_double = workers > 1
+        let may_add = workers > 1
             && context.tuning.workers.is_none()
             && !page_size::is_limited_by_memory(&context.tuning);
-        let (workers, size) = if is_far && may_double {
-            (2 * workers, size.for_far_sink())
+        let (workers, size) = if is_far && may_add {
+            (workers + FAR_WORKERS, size.for_far_sink())
         } else {
             (workers, size)
         };
@@ -105,6 +109,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
             ids: ids.clone(),
             rate_limiter: RateLimiter::new(&context.tuning),
             size: Mutex::new(size),
+            page_multiple: Mutex::new(1.0),
             halt: context.stop.token().child_token(),
             context: context.clone(),
             workers: AtomicUsize::new(workers),

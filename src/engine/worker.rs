@@ -29,6 +29,7 @@ const CHECKPOINT: usize = 100_000;
 /// The keys of a batch, as the journal needs them.
 struct Gathered {
     began: Instant,
+    bytes: usize,
     keys: Vec<Key>,
     /// The ranges of `keys` that the sink received; the other objects could not be read.
     readable: Vec<Range<usize>>,
@@ -109,6 +110,7 @@ impl Gathered {
     fn at(end: Cursor) -> Self {
         Gathered {
             began: Instant::now(),
+            bytes: 0,
             keys: Vec::new(),
             readable: Vec::new(),
             end,
@@ -121,6 +123,7 @@ impl Gathered {
         self.readable.push(first..self.keys.len());
         self.keys
             .extend(page.unreadable.into_iter().map(|reject| reject.key));
+        self.bytes += page.bytes;
         self.end = page.end;
     }
 
@@ -232,6 +235,7 @@ async fn apply<S: Source, K: Sink>(
         took: gathered.began.elapsed(),
     });
     let mut receipt = applied.receipt;
+    *shared.page_multiple.lock() = gathered.bytes as f64 / receipt.bytes.max(1) as f64;
     receipt.written = gathered.written(&applied.rejects, &applied.left);
     lane.objects += u64::from(receipt.written.count());
     let Gathered { keys, end, .. } = gathered;
