@@ -18,13 +18,18 @@ pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
     if request.backup_to.is_some() && !request.replace {
         return refuse("--backup-to needs --replace".to_owned());
     }
-    let mut excluded = vec![(request.skip_data, "--skip-data")];
+    let mut excluded = vec![
+        (request.skip_data, "--skip-data"),
+        (request.subset.selects_objects(), "--where or --ids"),
+        (!request.subset.properties.is_empty(), "--property"),
+        (
+            request.skip_vectors && (request.replace || !request.revectorize),
+            "--skip-vectors",
+        ),
+    ];
     if request.replace {
         excluded.extend([
             (request.switch_alias.is_some(), "--switch-alias"),
-            (request.subset.selects_objects(), "--where or --ids"),
-            (!request.subset.properties.is_empty(), "--property"),
-            (request.skip_vectors, "--skip-vectors"),
             (request.skip_references, "--skip-references"),
             (
                 request.on_conflict != ConflictPolicy::Overwrite,

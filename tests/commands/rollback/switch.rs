@@ -102,6 +102,8 @@ fn what_would_show_a_partial_result_is_refused() {
     let restore = switch(&world) + " --force";
     for flags in [
         "--skip-data",
+        "--skip-vectors",
+        "--where views>5",
         "--tenant a",
         "--no-wait-for-index",
         "--merge",
