@@ -106,11 +106,12 @@ fn vectors_of_an_old_model_are_left_to_the_server_or_kept_with_a_warning() {
             .run(&format!("{verb} Kept --schema-patch model.json"))
             .with(0);
         says(&ended, "the old vectors `b` are kept");
-        world
+        let ended = world
             .run(&format!(
                 "{verb} Moved --schema-patch address.json --revectorize"
             ))
             .with(0);
+        says(&ended, "`apiEndpoint` does not choose a model");
         for name in ["Kept", "Moved"] {
             assert_eq!(world.store().dump(name), world.store().dump("Plant"));
         }

@@ -37,7 +37,7 @@ pub(crate) fn check_indexes<'a>(
 fn warn_of_unfinished_repair(session: &Session, plan: &ScanPlan) -> Result<()> {
     for state in session
         .state
-        .jobs()?
+        .unsettled_jobs()?
         .into_iter()
         .filter_map(|it| it.state.ok())
     {

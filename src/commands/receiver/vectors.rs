@@ -140,6 +140,26 @@ impl NewModel {
         names.collect()
     }
 
+    /// Says that `--revectorize` keeps a vector although its settings change, as with a mistyped `model`.
+    pub fn not_chosen(source: &Definition, wanted: &Definition) -> Result<Option<Caution>> {
+        for vector in vector_names(wanted)? {
+            if let Some(new) = Vectorizer::of(wanted, &vector)?
+                && let Some(old) = Vectorizer::of(source, &vector)?
+                && old.change_to(&new, false).is_none()
+                && let Some(settings) = new.settings.as_object()
+                && let Some((name, _)) = settings.iter().find(|it| old.settings[it.0] != *it.1)
+            {
+                let text = format!(
+                    "the old {} are kept, because `{name}` does not choose a model; add --skip-vectors to compute all vectors again",
+                    words(&vector)
+                );
+                let topic = NewModel::TOPIC;
+                return Ok(Some(Caution { topic, text }));
+            }
+        }
+        Ok(None)
+    }
+
     /// Says that the old vectors are kept. With `flags`, the server would replace those of a known model.
     pub fn kept(&self, flags: &str) -> Caution {
         let vectors = words(&self.vector);

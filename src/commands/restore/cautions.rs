@@ -1,5 +1,6 @@
 //! What a restore will do that the user may not expect: erase vectors, keep those of another model, write expired objects.
 
+use crate::commands::receiver::vectors::NewModel;
 use crate::commands::receiver::{Caution, Expiry};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::Session;
@@ -22,6 +23,12 @@ impl ArchivePlan {
             if !computed.contains(&model.vector) {
                 all.push(model.kept("--revectorize"));
             }
+        }
+        if request.revectorize && request.moves_vectors(archive) {
+            all.extend(NewModel::not_chosen(
+                archive.last_definition(),
+                &self.fitted.definition,
+            )?);
         }
         if precheck.optional_vectors(there)?.is_empty() && !Expiry::is_by_property(target)? {
             return Ok(all);

@@ -35,6 +35,8 @@ impl CollectionPlan {
         };
         if computes {
             left_out.extend(NewModel::outdated(&models));
+            self.cautions
+                .extend(NewModel::not_chosen(source, &self.fitted.definition)?);
         }
         self.selection.left_out = recorded.unwrap_or(left_out);
         for model in models {
