@@ -42,7 +42,12 @@ fn missing_unverified_old_and_shrunken_backups_are_problems() {
     world
         .run("col clear Article --method by-id --force")
         .with(0);
-    world.run("col backup --all --verify").with(0);
+    let emptied = problem(&world, "", "shrunk");
+    assert_eq!(
+        emptied["message"],
+        "`Article` has 0 objects, and its last archive 6"
+    );
+    world.run(remedy(&emptied)).with(0);
     world.run(remedy(&problem(&world, "", "shrunk"))).with(0);
     world.run("status").with(0);
     world.run("col rm Article --force").with(0);

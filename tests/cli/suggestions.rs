@@ -57,3 +57,29 @@ fn the_first_retry_has_the_hint() {
         "{said}"
     );
 }
+
+#[test]
+fn a_dry_run_names_the_variable_that_asks_for_it() {
+    let world = World::with(1);
+    let mut command = world.command("col backup Article");
+    command.env("ELYSIACTL_DRY_RUN", "1");
+    assert!(
+        start(command)
+            .wait()
+            .with(0)
+            .stderr
+            .contains("`ELYSIACTL_DRY_RUN` is set")
+    );
+}
+
+#[test]
+fn rm_says_what_to_do_with_an_archive_that_cannot_be_opened() {
+    let world = World::with(1);
+    let path = world
+        .run("col backup Article --format jsonl")
+        .with(0)
+        .path();
+    std::fs::remove_file(world.path().join(&path).join("manifest.json")).unwrap();
+    let words = format!("backups rm {} --force", path.file_name().unwrap().display());
+    assert!(world.run(&words).with(2).stderr.contains("by hand"));
+}

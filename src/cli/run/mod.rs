@@ -164,6 +164,13 @@ fn run_line(
     for from in line.given("from").into_iter().flatten() {
         screen.names.set_destination(&from.to_string_lossy());
     }
+    if let Some(variable) = line.globals.variables.get("dry-run")
+        && line.command.is_dry_run()
+    {
+        screen.event(&Event::Note(&format!(
+            "this is a dry run, because `{variable}` is set"
+        )));
+    }
     let unknown = suggestions::about_variables(&environment);
     for warning in unknown
         .iter()

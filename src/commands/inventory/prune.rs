@@ -105,6 +105,18 @@ pub(crate) fn plan_removal(
     let mut listing = Listing::read(&storage)?;
     listing.warn(session);
     listing.file_under_aliases(&[]);
+    if listing.unreadable.iter().any(|(file, _)| file == wanted) {
+        let message = format!(
+            "archive `{wanted}` cannot be opened, so it may hold the last copy of something"
+        );
+        let hint = format!(
+            "if nothing of it is needed, delete `{}` by hand",
+            storage.path(wanted).display()
+        );
+        return Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was deleted")
+            .with_hint(hint));
+    }
     let named = listing.find(session, wanted)?.clone();
     listing
         .archives

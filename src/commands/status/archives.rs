@@ -7,7 +7,8 @@ use super::server::ServerState;
 use super::{RemedyWords, StatusRequest};
 use crate::catalog::{DrillMark, Entry};
 use crate::commands::inventory::{CheckedCollection, Overview, quoted};
-use crate::count::counted;
+use crate::count::{counted, grouped};
+use crate::error::Result;
 use crate::model::CollectionName;
 
 type Checked<'a> = BTreeMap<&'a str, &'a CheckedCollection>;
@@ -42,18 +43,18 @@ pub(super) fn judge(
     expected.retain(|name| request.selector.selects(name));
     let mut all = backups(request, overview, &checked, &expected);
     all.extend(server.and_then(|server| deleted(&request.words, &checked, &expected, server)));
-    let RemedyWords {
-        profile,
-        server,
-        from,
-        ..
-    } = &request.words;
+    all.extend(
+        server
+            .into_iter()
+            .flat_map(|it| losses_since_backup(&request.words, &checked, it)),
+    );
     for (loss, accept) in &overview.losses {
-        let (name, file) = (&loss.earlier.collection, quoted(&loss.earlier.file));
-        let remedy = format!(
-            "`elysiactl col restore {file} --name-suffix Before{profile}{server}{from}`, or if the loss is intended `{accept}`"
-        );
-        all.push(Finding::problem("shrunk", loss.to_string(), remedy).about(&[name]));
+        all.push(shrunk(
+            &request.words,
+            &loss.earlier,
+            loss.to_string(),
+            accept,
+        ));
     }
     all.extend(restorable(request, overview));
     expected.retain(|name| {
@@ -65,25 +66,73 @@ pub(super) fn judge(
     all
 }
 
-fn backups(
-    request: &StatusRequest,
-    overview: &Overview,
+/// `accept` is the command for a loss that is intended.
+fn shrunk(words: &RemedyWords, before: &Entry, message: String, accept: &str) -> Finding {
+    let RemedyWords {
+        profile,
+        server,
+        from,
+        ..
+    } = words;
+    let file = quoted(&before.file);
+    let remedy = format!(
+        "`elysiactl col restore {file} --merge --on-conflict newer{profile}{server}{from}`; then, or if the loss is intended, `{accept}`"
+    );
+    Finding::problem("shrunk", message, remedy).about(&[&before.collection])
+}
+
+/// The collections that have at most half of the objects of their last archive.
+fn losses_since_backup(
+    words: &RemedyWords,
     checked: &Checked<'_>,
-    expected: &BTreeSet<&str>,
+    server: &ServerState,
 ) -> Vec<Finding> {
+    let judge = |(name, count): (&String, &Result<Option<u64>>)| {
+        let last = &checked.get(name.as_str())?.freshness.last.as_ref()?.entry;
+        let now = match count {
+            Ok(count) => {
+                count.filter(|it| last.object_count > 0 && *it <= last.object_count / 2)?
+            }
+            Err(error) => {
+                return Some(
+                    Finding::note("shrunk", format!("`{name}` was not counted: {error}"))
+                        .about(&[name]),
+                );
+            }
+        };
+        let message = format!(
+            "`{name}` has {}, and its last archive {}",
+            counted(now, "object"),
+            grouped(last.object_count)
+        );
+        Some(shrunk(words, last, message, &backup_command(words)))
+    };
+    server.counts.iter().filter_map(judge).collect()
+}
+
+fn backup_command(words: &RemedyWords) -> String {
     let RemedyWords {
         profile,
         server,
         label,
         backup,
         ..
-    } = &request.words;
-    let command = format!("elysiactl col backup{backup}{profile}{server}{label}");
+    } = words;
+    format!("elysiactl col backup{backup}{profile}{server}{label}")
+}
+
+fn backups(
+    request: &StatusRequest,
+    overview: &Overview,
+    checked: &Checked<'_>,
+    expected: &BTreeSet<&str>,
+) -> Vec<Finding> {
+    let command = backup_command(&request.words);
     let age = roughly(request.max_age);
     let too_old = format!("no complete archive from the last {age}");
     let fault = |name: &str| match checked.get(name).filter(|it| it.freshness.last.is_some()) {
         None => Some("no complete archive"),
-        Some(it) if it.missed_by.is_some() => Some("not saved by the last run"),
+        Some(it) if it.missed_by.is_some() => Some("no usable archive from the last run"),
         Some(it) if !it.freshness.is_fresh => Some(too_old.as_str()),
         Some(_) => (!overview.verified.contains(name)).then_some("not verified"),
     };

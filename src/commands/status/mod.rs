@@ -72,7 +72,10 @@ pub(crate) async fn find_status(
                     .collections
                     .iter()
                     .map(|it| it.freshness.collection.as_str());
-                server.add_aliases(&client, archived.collect()).await;
+                server
+                    .add_aliases(&client, archived.clone().collect())
+                    .await;
+                server.add_counts(&client, archived.collect()).await;
             }
             all.extend(archives::judge(request, overview, server.as_ref().ok()));
         }

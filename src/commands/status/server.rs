@@ -1,6 +1,8 @@
-//! What `status` asks the server. The number of requests does not grow with its collections, if the key may read the nodes.
+//! What `status` asks the server.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt as _, stream};
 
 use super::RemedyWords;
 use super::finding::{Finding, few};
@@ -11,17 +13,23 @@ use crate::commands::restore::drill::is_scratch;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Kind, Result};
-use crate::model::{CollectionName, Definition};
+use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::Client;
 
 /// The number of shards that one printed command sets ready.
 const MOST_SHARDS: usize = 20;
+
+/// The number of collections that are counted at the same time.
+const AT_ONCE: usize = 8;
 
 pub(super) struct ServerState {
     version: String,
     pub collections: BTreeSet<String>,
     /// The aliases that have archives, each with its collection.
     pub aliases: BTreeMap<String, String>,
+    /// The objects of archived collections and aliases; `None` if they are in tenants, which may be inactive.
+    pub counts: BTreeMap<String, Result<Option<u64>>>,
+    with_tenants: BTreeSet<String>,
     unhealthy_nodes: Vec<String>,
     read_only: Result<ReadOnlyShards>,
 }
@@ -43,7 +51,18 @@ impl ServerState {
             nodes => nodes?,
         };
         nodes.retain(|(_, status)| status != "HEALTHY");
+        let has_tenants = |it: &&Definition| {
+            it.value()
+                .is_ok_and(|it| it["multiTenancyConfig"]["enabled"] == true)
+        };
         Ok(ServerState {
+            counts: BTreeMap::new(),
+            with_tenants: all
+                .iter()
+                .filter(has_tenants)
+                .flat_map(Definition::name)
+                .map(|it| it.to_string())
+                .collect(),
             version,
             collections: names
                 .iter()
@@ -71,6 +90,22 @@ impl ServerState {
                 Err(_) => return,
             }
         }
+    }
+
+    /// Counts those of these collections and aliases that exist.
+    pub async fn add_counts(&mut self, client: &Client, mut names: Vec<&str>) {
+        names.retain(|it| self.collections.contains(*it) || self.aliases.contains_key(*it));
+        let looks = Vec::from_iter(names.iter().map(|name| self.count(client, name)));
+        let counts: Vec<_> = stream::iter(looks).buffered(AT_ONCE).collect().await;
+        self.counts = names.into_iter().map(str::to_owned).zip(counts).collect();
+    }
+
+    async fn count(&self, client: &Client, name: &str) -> Result<Option<u64>> {
+        let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
+        if self.with_tenants.contains(name.as_str()) {
+            return Ok(client.tenants(&name).await?.is_empty().then_some(0));
+        }
+        client.count(&name, &Tenant::NONE).await.map(Some)
     }
 
     /// Leaves out the collections that a job has `blocked`.
