@@ -129,7 +129,13 @@ fn variables_that_protect_or_report_hold_for_every_command_with_the_flag() {
 /// Somebody may have set the variable for the other command.
 #[test]
 fn a_command_that_gets_the_flag_of_another_one_shares_its_variable_only_on_purpose() {
-    const SHARED: [&str; 3] = ["backup-to", "keep-tag", "index-key"];
+    const SHARED: [&str; 5] = [
+        "append-only",
+        "encrypt-to",
+        "backup-to",
+        "keep-tag",
+        "index-key",
+    ];
     let released = include_str!("../../../tests/released/91d56b5f/commands.txt");
     for (path, leaf) in leaves() {
         let Some((_, rest)) = released.split_once(&format!("\n{path}\n")) else {
