@@ -1,6 +1,6 @@
 //! What a restore will do that the user may not expect: erase vectors, keep those of another model, write expired objects.
 
-use crate::commands::receiver::vectors::NewModel;
+use crate::commands::receiver::NewModel;
 use crate::commands::receiver::{Caution, Expiry};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::Session;
