@@ -546,7 +546,8 @@ impl<'a> Stage<'a> {
         command
     }
 
-    /// Calls `action` with the number of each request that arrives while a job exists.
+    /// Calls `action` with the number of each request that arrives while the id of a job can be resumed. Between the
+    /// backup of a clear and its own job, only the same command continues it.
     fn count_requests(&self, action: impl Fn(u64) + Send + Sync + 'static) -> Arc<AtomicU64> {
         let (jobs, count) = (
             self.world.state_dir().join("jobs"),
@@ -555,7 +556,13 @@ impl<'a> Stage<'a> {
         let counted = count.clone();
         self.world.sandbox.on_request(move |_| {
             let mut folders = std::fs::read_dir(&jobs).into_iter().flatten().flatten();
-            if folders.any(|folder| !folder.file_name().to_string_lossy().starts_with('.')) {
+            let is_run = jobs.with_file_name("runs").exists();
+            let can_be_resumed = |folder: std::fs::DirEntry| {
+                let state = std::fs::read_to_string(folder.path().join("state.json"));
+                !folder.file_name().to_string_lossy().starts_with('.')
+                    && (is_run || state.is_ok_and(|it| it.contains("\"is_done\": false")))
+            };
+            if folders.any(can_be_resumed) {
                 action(counted.fetch_add(1, Ordering::Relaxed) + 1);
             }
         });
