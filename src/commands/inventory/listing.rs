@@ -9,6 +9,7 @@ use jiff::Timestamp;
 
 use crate::archive::{Archive, Outline, short_name};
 use crate::catalog::{self, DrillMark, Entry, Verification};
+use crate::commands::inventory::alias_tag::{alias_of, stored_name};
 use crate::commands::inventory::archived::{Archived, entry, split_name, stamp, stamp_of};
 use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
@@ -299,7 +300,7 @@ impl Listing {
         let known: BTreeSet<String> = self
             .archives
             .iter()
-            .map(|it| short_name(&it.entry.collection))
+            .map(|it| short_name(stored_name(&it.entry)))
             .collect();
         let is_selected = |name: &str| {
             patterns.is_empty() || patterns.iter().any(|pattern| matches_glob(pattern, name))
@@ -340,7 +341,12 @@ impl Listing {
 
     /// The archive that a user names. Warns if a newer one was passed over.
     pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
-        let entries: Vec<Entry> = self.archives.iter().map(|it| it.entry.clone()).collect();
+        let mut entries: Vec<Entry> = self.archives.iter().map(|it| it.entry.clone()).collect();
+        if let Some(name) = wanted.strip_prefix("latest:") {
+            for entry in entries.iter_mut().filter(|it| alias_of(it) == Some(name)) {
+                name.clone_into(&mut entry.collection);
+            }
+        }
         let good = self.archives.iter().filter(|it| it.status().is_good());
         let good: BTreeSet<&str> = good.map(|it| it.entry.file.as_str()).collect();
         let is_misdated = |entry: &Entry| self.misdated.contains(&entry.file);
@@ -379,8 +385,8 @@ impl Listing {
     /// read it.
     fn check_newer_unreadable(&self, session: &Session, chosen: &Entry) -> Result<()> {
         let (file, start) = (&chosen.file, stamp(chosen.timestamp));
-        let own = stamp_of(file, &chosen.collection).unwrap_or(&start);
-        let is_newer = |name: &str| stamp_of(name, &chosen.collection).is_some_and(|it| it > own);
+        let own = stamp_of(file, stored_name(chosen)).unwrap_or(&start);
+        let is_newer = |name: &str| stamp_of(name, stored_name(chosen)).is_some_and(|it| it > own);
         for (name, error) in self.unreadable.iter().filter(|it| is_newer(&it.0)) {
             if error.kind() != Kind::Difference {
                 let older = format!(
@@ -471,6 +477,9 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     listing.warn(session);
     listing.drills = DrillMark::among(&*storage, listing.names.keys().map(String::as_str))?;
     listing.warn_if_empty(session, &*storage);
+    if !scope.collections.is_empty() {
+        listing.file_under_aliases(&[&scope.collections[..]]);
+    }
     listing.narrow(scope)?;
     Ok(listing)
 }

@@ -12,7 +12,7 @@ use crate::commands::live::obligations;
 use crate::commands::live::tenants::activation::WINDOW;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::receiver::created::cancel_hint;
-use crate::commands::receiver::{Created, Rules, check_merge};
+use crate::commands::receiver::{Created, Rules, check_merge, put_by_hand};
 use crate::commands::session::Session;
 use crate::commands::session::notes::JOURNAL_LOST;
 use crate::commands::session::shares::PLANNED;
@@ -146,7 +146,7 @@ impl Existing<'_> {
                 ),
             )
             .with_kept("nothing was written")
-            .with_hint("activate them first, or select others with --tenant")),
+            .with_hint(how_to_activate(client, name, &inactive))),
         }
     }
 
@@ -303,6 +303,28 @@ impl Existing<'_> {
             },
         }
     }
+}
+
+fn how_to_activate(client: &Client, name: &CollectionName, tenants: &[&TenantState]) -> String {
+    /// The server accepts no more in one request.
+    const MOST: usize = 100;
+    let states = tenants
+        .iter()
+        .take(MOST)
+        .map(|it| serde_json::json!({"name": it.name, "activityStatus": "HOT"}));
+    let command = put_by_hand(
+        client,
+        &format!("schema/{name}/tenants"),
+        &states.collect::<serde_json::Value>(),
+    );
+    let which = if tenants.len() > MOST {
+        format!("the first {MOST}")
+    } else {
+        "them".to_owned()
+    };
+    format!(
+        "activate them first, or select others with --tenant; to activate {which}, run {command}; the same with COLD deactivates them afterwards"
+    )
 }
 
 fn why(same: &Same) -> String {

@@ -6,6 +6,7 @@
 
 mod alias;
 mod batch;
+mod by_hand;
 mod compatibility;
 mod conflicts;
 mod contents;
@@ -42,6 +43,7 @@ use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
 pub(super) use alias::look_up_alias;
 pub(super) use batch::{Unwritten, apply_page};
+pub(super) use by_hand::put_by_hand;
 pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
 pub(super) use conflicts::{
     ConflictSink, ExistingObjects, FoundConflicts, refuse_conflict, refuse_conflicts,
@@ -75,7 +77,7 @@ pub(super) struct Wording {
     pub origin: &'static str,
     /// The job as a verb.
     pub verb: &'static str,
-    /// How to use a new collection, after "pass … or".
+    /// How to use a new collection, after "pass … or"; empty if the job cannot merge.
     pub or_new: &'static str,
     /// The same as a sentence of its own.
     pub new: &'static str,
@@ -88,6 +90,10 @@ impl Wording {
         or_new: "--name <NEW> to restore into a new collection",
         new: "pass --name <NEW> to restore into a new collection",
     };
+    pub const SWITCH: Wording = Wording {
+        or_new: "",
+        ..Wording::RESTORE
+    };
     pub const COPY: Wording = Wording {
         origin: "the source",
         verb: "copy",
@@ -97,6 +103,9 @@ impl Wording {
 
     /// The hint for a collection that exists.
     pub fn merge_or_new(self) -> String {
+        if self.or_new.is_empty() {
+            return self.new.to_owned();
+        }
         format!("pass --merge to {} into it, or {}", self.verb, self.or_new)
     }
 }

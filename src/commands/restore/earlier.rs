@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use crate::commands::compare::diff;
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::identity::is_home;
 use crate::commands::receiver::has_only_active_tenants;
-use crate::commands::restore::ArchivePlan;
-use crate::commands::session::Session;
-use crate::error::Result;
-use crate::job::{Job, Tally};
+use crate::commands::restore::{ArchivePlan, RestoreOperation};
+use crate::commands::session::{Session, Unfinished};
+use crate::error::{Error, Kind, Result};
+use crate::job::{Job, JobKind, Tally};
 use crate::model::Definition;
 
 pub(super) async fn recognise(
@@ -68,4 +69,45 @@ async fn holds_nothing_of_others(
         keeps: false,
     };
     diff::is_part_of(session, part).await
+}
+
+impl RestoreOperation<'_> {
+    /// Refuses a new job while one with another archive is unfinished in the same collection, if the new one deletes,
+    /// or if the user means to continue. A backup since then has made the half restored state the latest archive.
+    pub(super) fn check_no_other_archive(&self) -> Result<()> {
+        let (session, wanted) = (self.session, &self.group.identity);
+        let resumes = session.unfinished == Unfinished::Resume;
+        if !self
+            .requests
+            .iter()
+            .any(|it| it.replace || it.merge && it.is_chosen_by_time && resumes)
+        {
+            return Ok(());
+        }
+        let listed = session.state.unsettled_jobs()?;
+        let mut jobs = Vec::from_iter(listed.iter().filter_map(|job| job.state.as_ref().ok()));
+        jobs.retain(|job| {
+            let other = &job.spec.identity;
+            !job.is_done
+                && other.kind == JobKind::Restore
+                && other.merge
+                && !other.is_repair()
+                && is_home(job, &self.client)
+                && other
+                    .targets()
+                    .any(|name| wanted.targets().any(|it| it == name))
+        });
+        let has_own = jobs
+            .iter()
+            .any(|job| job.spec.identity.is_about_the_same(wanted));
+        let Some(job) = jobs.first().filter(|_| !has_own) else {
+            return Ok(());
+        };
+        let (id, other) = (&job.job, &job.spec.identity);
+        let message = format!(
+            "job {id} is unfinished and restores `{}` from `{}`, and this command would take `{}`",
+            other.target, other.source, wanted.source
+        );
+        Err(Error::new(Kind::Mismatch, message).with_kept("nothing was changed").with_hint(format!("to finish it, run `elysiactl jobs resume {id}`; to take the other archive, first run `elysiactl jobs cancel {id}`")))
+    }
 }

@@ -92,7 +92,11 @@ impl RestoreOptions {
     /// What is allowed in the target collection. Not every property may be in the archive.
     fn rules(&self, archive: &Archive) -> Rules {
         Rules {
-            words: Wording::RESTORE,
+            words: if self.switch_alias.is_some() {
+                Wording::SWITCH
+            } else {
+                Wording::RESTORE
+            },
             merge: self.merge,
             on_conflict: self.on_conflict,
             force_schema: self.force_schema,
@@ -281,6 +285,9 @@ pub(super) fn restore<'a>(
         }
         operation.access = driver.access;
         operation.adopt_waiting_job()?;
+        if !driver.is_by_id {
+            operation.check_no_other_archive()?;
+        }
         let outcome = driver.drive(&mut operation).await;
         let outcome = outcome.map_err(|error| operation.explain_damage(driver, error));
         if let Some(in_use) = &mut operation.in_use {

@@ -5,11 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::inventory::quoted;
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::tenants::inactive::states;
-use crate::commands::receiver::{Caution, has_aliases, look_up_alias};
+use crate::commands::receiver::{Caution, has_aliases, look_up_alias, put_by_hand};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
@@ -64,7 +63,21 @@ impl ArchivePlan {
             Step::CreateAlias
         };
         permissions::check(session, client, name.as_str(), &[Some(step)]).await?;
+        let policy = session.context().policy;
         let Some(old) = &self.aliased else {
+            // With a typo, applications would keep the old collection.
+            let archived = &self.archive.header().collection;
+            let mut known = policy
+                .run("list aliases", || client.aliases(archived))
+                .await?;
+            known.extend_from_slice(self.archive.aliases());
+            if !known.is_empty() && !known.contains(alias) {
+                let names = Vec::from_iter(BTreeSet::from_iter(known.iter().map(String::as_str)));
+                let hint = format!("the aliases of `{archived}` are: {}", some_of(&names));
+                return Err(
+                    refusal(Kind::NotFound, format!("there is no alias `{alias}`")).with_hint(hint),
+                );
+            }
             let text = format!("there is no alias `{alias}` yet; it is created");
             self.cautions.push(Caution {
                 topic: "new alias",
@@ -72,7 +85,6 @@ impl ArchivePlan {
             });
             return Ok(());
         };
-        let policy = session.context().policy;
         let mut later = policy
             .run("list tenants", || tenants_of(client, old))
             .await?;
@@ -178,12 +190,10 @@ impl Member<'_> {
             return Ok(Verdict::Complete);
         };
         let command = |name: &CollectionName| {
-            let url = quoted(&format!(
-                "{}/v1/aliases/{alias}",
-                self.target.client.address()
-            ));
-            format!(
-                r#"`curl -X PUT {url} -H "Content-Type: application/json" -d '{{"class":"{name}"}}'`, with -H "Authorization: Bearer KEY" if the server needs a key"#
+            put_by_hand(
+                &self.target.client,
+                &format!("aliases/{alias}"),
+                &serde_json::json!({"class": name.as_str()}),
             )
         };
         let old = self.previous()?;

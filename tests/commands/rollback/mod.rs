@@ -60,3 +60,15 @@ fn assert_says(ended: &Ended, words: &str) {
         "never said `{words}`: {ended:#?}"
     );
 }
+
+/// Sends the request that the program has printed.
+fn run_curl(world: &World, ended: &Ended) {
+    let printed = ended
+        .stderr
+        .split('`')
+        .find(|it| it.starts_with("curl"))
+        .unwrap();
+    let words = shlex::split(printed).unwrap();
+    let path = words[3].strip_prefix(&world.sandbox.url()).unwrap();
+    support::send(world.sandbox.addr(), &words[2], path, words.last().unwrap());
+}

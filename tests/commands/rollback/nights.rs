@@ -33,7 +33,7 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
     world
         .run("backups check Live --from out --max-age 1d")
         .with(0);
-    for (suffix, choice) in ["--latest Live", "--latest", "--run latest"]
+    for (suffix, choice) in ["--latest Live", "latest:Live", "--latest", "--run latest"]
         .iter()
         .enumerate()
     {
@@ -51,6 +51,10 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
         .run("col restore --from out --latest Article --name Old")
         .with(0);
     assert_eq!(world.store().count("Old"), 10);
+    assert_says(
+        &world.run("backups ls Live --from out").with(0),
+        "by-alias:Live",
+    );
     let metrics = std::fs::read_to_string(world.at("night.prom")).unwrap();
     assert!(
         metrics.contains("\"Live\"") && !metrics.contains("\"Article\""),

@@ -6,7 +6,7 @@ use serde_json::json;
 use support::program::schema::{check_line, schema};
 use support::program::{Moment, World, start};
 
-use super::{WRITE, assert_says, back_up, has_title, import, with_tenants};
+use super::{WRITE, assert_says, back_up, has_title, import, run_curl, with_tenants};
 
 const DELETE: (&str, &str) = ("DELETE", "/v1/batch/objects");
 const INCOMPATIBLE: Kind = Kind::Incompatible;
@@ -243,4 +243,31 @@ fn a_merge_says_how_many_other_objects_stay() {
         &start(command).wait().with(0),
         "other objects that stay in the collection: 4",
     );
+}
+
+#[test]
+fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
+    for flag in ["--replace", "--merge"] {
+        let world = World::with(10);
+        back_up(&world, "");
+        spoil(&world, "");
+        let restore = format!("col restore --from out --latest --force --resume {flag}");
+        world.run_killed(&restore, 1, WRITE, Moment::Before);
+        back_up(&world, "");
+        let resume = format!("jobs resume {}", world.unfinished().unwrap());
+        assert_says(&world.run(&restore).with(8), &resume);
+        world.run(&resume).with(0);
+        assert!(!has_title(world.store(), 0, "spoilt"));
+    }
+}
+
+#[test]
+fn the_refusal_of_inactive_tenants_has_the_request_that_activates_them() {
+    let world = with_tenants();
+    let (expected, restore) = (dump(&world), back_up(&world, "") + " --replace --force");
+    spoil(&world, "a");
+    world.store().set_activity("Article", "a", Activity::Cold);
+    run_curl(&world, &world.run(&restore).with(7));
+    world.run(&restore).with(0);
+    assert!(dump(&world) == expected);
 }

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::{Activity, ObjectFault, sample_id};
 use support::program::{Moment, World};
 
-use super::{WRITE, assert_says, back_up, with_tenants};
+use super::{WRITE, assert_says, back_up, run_curl, with_tenants};
 
 fn switch(world: &World) -> String {
     world.store().add_alias("Live", "Article");
@@ -41,14 +41,7 @@ fn the_alias_moves_after_a_question_and_the_printed_request_returns() {
         "now leads to `Back`",
     );
 
-    let printed = ended
-        .stderr
-        .split('`')
-        .find(|it| it.starts_with("curl"))
-        .unwrap();
-    let words = shlex::split(printed).unwrap();
-    let path = words[3].strip_prefix(&world.sandbox.url()).unwrap();
-    support::send(world.sandbox.addr(), &words[2], path, words.last().unwrap());
+    run_curl(&world, &ended);
     assert_eq!(aliased(&world), "Article");
     world.run(&restore).with(8);
 }
@@ -111,6 +104,17 @@ fn what_would_show_a_partial_result_is_refused() {
     ] {
         world.run(&format!("{restore} {flags}")).with(2);
     }
+    assert_says(
+        &world.run(&restore.replace("Live", "Liv")).with(10),
+        "are: Live",
+    );
+    assert!(
+        !world
+            .run(&restore.replace("Back", "Article"))
+            .with(7)
+            .stderr
+            .contains("--merge")
+    );
     world.store().add_alias("Live", "Back");
     world.run(&restore).with(2);
     assert_eq!(world.store().collections(), ["Article"]);
