@@ -4,6 +4,7 @@ use crate::commands::access::transfer::Transfer;
 use crate::engine::{Ends, Stage as _, Verb};
 use crate::error::Result;
 use crate::job::{Job, Member, Pass, Summary};
+use crate::sync::erased;
 
 pub(in crate::commands) struct WithAccess<'a, V> {
     pub verb: &'a V,
@@ -49,7 +50,7 @@ impl<V: Verb> Verb for WithAccess<'_, V> {
         if !self.before(&facts)?.iter().any(is_it) {
             self.add_access().await?;
         }
-        Box::pin(self.verb.run(stage, job, facts)).await
+        erased(self.verb.run(stage, job, facts)).await
     }
 
     async fn ends(&self, pass: Pass, job: &Job, facts: &V::Facts) -> Result<Ends> {
