@@ -9,7 +9,10 @@ const LONG: [&str; 4] = ["backup", "restore", "copy", "clear"];
 
 /// The flags that their `-h` shows.
 const COMMON: &str = "dry-run force verify resume from latest run at all tenant output format keep-last to name merge backup-to \
-    delete-schema activate-tenants target-url";
+    replace delete-schema activate-tenants target-url";
+
+/// Those of them for which the `-h` of a restore has no room.
+const RARE_IN_RESTORE: [&str; 4] = ["backup-to", "run", "at", "activate-tenants"];
 
 /// Applies the layout to a command and to all commands below it.
 pub(super) fn arrange(command: Command) -> Command {
@@ -17,8 +20,12 @@ pub(super) fn arrange(command: Command) -> Command {
     if !LONG.contains(&command.get_name()) {
         return command;
     }
+    let is_restore = command.get_name() == "restore";
     command.mut_args(|flag| {
-        let is_rare = |long| !COMMON.split(' ').any(|name| name == long);
+        let is_rare = |long: &str| {
+            !COMMON.split(' ').any(|name| name == long)
+                || is_restore && RARE_IN_RESTORE.contains(&long)
+        };
         let is_hidden = flag.get_long().is_some_and(is_rare);
         flag.hide_short_help(is_hidden)
     })
