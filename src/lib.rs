@@ -24,6 +24,9 @@
 //! | 1 | `job`, `retry`, `disk` |
 //! | 0 | `model`, `error`, `count`, `sync` |
 
+// The nested futures of a job come close to the default of 128.
+#![recursion_limit = "256"]
+
 pub mod api;
 pub mod archive;
 pub mod catalog;
