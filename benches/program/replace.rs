@@ -10,7 +10,7 @@ pub const COLLECTION: &str = "BenchReplace";
 const RESTORE: &str = "col restore of D1 into HNSW";
 
 impl Run {
-    /// The index is built only once, by the restore. Each round spoils its result anew.
+    /// The index is built only once, by the restore. Each round spoils its result again.
     pub async fn restore_and_replace(&self, table: &mut Table) -> Result<(), Failure> {
         let (data, folder) = (
             set(COLLECTION, self.args.d1, 384),

@@ -52,10 +52,6 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 }
 
 async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
-    let names_latest =
-        args.choice.from.is_some() && args.files.iter().any(|it| it.starts_with("latest"));
-    let is_chosen_by_time =
-        (names_latest || args.choice.is_by_collection()) && args.choice.use_archive.is_empty();
     let args = &with_paths(run, args).await?;
     let goes_back = args.replace || !args.switch_alias.is_empty();
     let asks = args.write.merge || goes_back;
@@ -94,7 +90,6 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
             Ok((name, request)) => {
                 archived.push(name);
                 requests.push(RestoreOptions {
-                    is_chosen_by_time,
                     backup_to: first.backup_to.clone(),
                     encrypt_to: first.encrypt_to.clone(),
                     is_append_only: first.is_append_only,

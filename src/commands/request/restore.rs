@@ -63,9 +63,6 @@ pub struct RestoreOptions {
     /// What its columns are.
     #[serde(default)]
     pub(crate) columns: ColumnOptions,
-    /// True if the same command line may mean another archive tomorrow.
-    #[serde(skip)]
-    pub(crate) is_chosen_by_time: bool,
     /// Send only these rejected objects of an earlier job.
     #[serde(skip)]
     pub(crate) retry: Option<Retry>,
@@ -98,7 +95,6 @@ impl RestoreOptions {
             reshape: Reshape::default(),
             reading: Reading::default(),
             columns: ColumnOptions::default(),
-            is_chosen_by_time: false,
             retry: None,
             opened: None,
         }

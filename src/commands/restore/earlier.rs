@@ -8,7 +8,7 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::is_home;
 use crate::commands::receiver::has_only_active_tenants;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
-use crate::commands::session::{Session, Unfinished};
+use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, JobKind, Tally};
 use crate::model::Definition;
@@ -72,16 +72,12 @@ async fn holds_nothing_of_others(
 }
 
 impl RestoreOperation<'_> {
-    /// Refuses a new job while one with another archive is unfinished in the same collection, if the new one deletes,
-    /// or if the user means to continue. A backup since then has made the half restored state the latest archive.
+    /// Refuses a new replacement while a job with another archive is unfinished in the same collection. A backup since
+    /// then has made the half restored state the latest archive.
     pub(super) fn check_no_other_archive(&self) -> Result<()> {
         let (session, wanted) = (self.session, &self.group.identity);
-        let resumes = session.unfinished == Unfinished::Resume;
-        if !self
-            .requests
-            .iter()
-            .any(|it| it.replace || it.merge && it.is_chosen_by_time && resumes)
-        {
+
+        if !self.requests.iter().any(|it| it.replace) {
             return Ok(());
         }
         let listed = session.state.unsettled_jobs()?;

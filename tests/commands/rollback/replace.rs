@@ -247,18 +247,16 @@ fn a_merge_says_how_many_other_objects_stay() {
 
 #[test]
 fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
-    for flag in ["--replace", "--merge"] {
-        let world = World::with(10);
-        back_up(&world, "");
-        spoil(&world, "");
-        let restore = format!("col restore --from out --latest --force --resume {flag}");
-        world.run_killed(&restore, 1, WRITE, Moment::Before);
-        back_up(&world, "");
-        let resume = format!("jobs resume {}", world.unfinished().unwrap());
-        assert_says(&world.run(&restore).with(8), &resume);
-        world.run(&resume).with(0);
-        assert!(!has_title(world.store(), 0, "spoilt"));
-    }
+    let world = World::with(10);
+    back_up(&world, "");
+    spoil(&world, "");
+    let restore = "col restore --from out --latest --force --resume --replace";
+    world.run_killed(restore, 1, WRITE, Moment::Before);
+    back_up(&world, "");
+    let resume = format!("jobs resume {}", world.unfinished().unwrap());
+    assert_says(&world.run(restore).with(8), &resume);
+    world.run(&resume).with(0);
+    assert!(!has_title(world.store(), 0, "spoilt"));
 }
 
 #[test]
