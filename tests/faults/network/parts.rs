@@ -1,6 +1,5 @@
 //! A link to an object store that never carries the upload of a whole part.
 
-use age::secrecy::ExposeSecret as _;
 use support::object_store::ObjectStore;
 use support::program::{World, start};
 
@@ -8,16 +7,15 @@ use crate::network::relay::Relay;
 
 #[test]
 fn parts_shrink_until_they_pass_between_two_cuts() {
-    let key = age::x25519::Identity::generate();
-    let encrypted = format!("--differential --encrypt-to {}", key.to_public());
     for flags in [
-        encrypted.as_str(),
+        "--differential --encrypt-to @public",
         "--checkpoint s3://backups/jobs",
         "--format parquet --append-only",
     ] {
         let (world, store) = (World::with(0), ObjectStore::start());
         world.store().fill("Wide", 100, 512, 1);
-        std::fs::write(world.at("key"), key.to_string().expose_secret()).unwrap();
+        let public = world.run("key new key").with(0).stdout;
+        std::fs::write(world.at("public"), public).unwrap();
         let run = |words: &str, url: &str| {
             let mut command = world.command(words);
             command
