@@ -8,6 +8,7 @@ use crate::archive::Archive;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReadCounts;
 use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::lookup::absolute;
 use crate::commands::live::obligations::blocked_writes::is_block;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::tenants::activation::ActivatingSource;
@@ -99,7 +100,9 @@ impl ArchivedCopy {
 
     /// Records the archive for a run that resumes the job.
     pub fn remember(&self, state: &mut State) {
-        SAVED.set(state, &self.path);
+        // That run may have another working directory.
+        let path = absolute(Path::new(&self.path));
+        SAVED.set(state, path.as_ref().unwrap_or(&self.path));
         LAST_UPDATE.set(state, &self.last_update);
     }
 }
