@@ -5,6 +5,7 @@ mod diff;
 mod drill;
 mod identity;
 mod many;
+mod moves;
 mod nights;
 mod reads;
 mod recovery;

@@ -45,7 +45,7 @@ impl Target<'_> {
             )
             .await?;
         }
-        mender.finish(&page.keys);
+        mender.finish(&page.keys)?;
         let mut stored = page.keys.clone();
         stored.retain(|key| !rejected.contains(key));
         self.spread(stored, Effect::Written).await?;

@@ -90,12 +90,14 @@ impl Mender {
         Ok(earlier)
     }
 
-    /// The write has ended. A crash may bring the doubts back, which does no harm.
-    pub fn finish(&self, keys: &[Key]) {
-        let mut doubts = self.doubts.lock();
-        for key in keys {
-            doubts.unfinished.remove(key);
-        }
+    /// The write has ended. That is recorded, because a needless mending could overwrite the vector of an application that
+    /// uses the collection by then.
+    pub fn finish(&self, keys: &[Key]) -> Result<()> {
+        self.record(|doubts| {
+            for key in keys {
+                doubts.unfinished.remove(key);
+            }
+        })
     }
 
     /// Records nudges that are about to be sent in a batch.
