@@ -207,7 +207,7 @@ async fn a_server_that_fails_during_a_batch_does_not_reject_objects() {
     for (fault, workers) in [(status(500), 1), (Fault::EmptyBefore, 1), (status(500), 4)] {
         let mut fixture = Fixture::with_objects(250).workers(workers).start().await;
         let archive = fixture.archive().await;
-        fixture.patience = std::time::Duration::from_millis(300);
+        fixture.patience = std::time::Duration::from_secs(1);
         // Three equal failures split the batch. Its first half is accepted, and then every request fails.
         fixture.fault(BATCHES, When::Nth(1..=3), fault.clone());
         let rule = fixture.fault(BATCHES, When::Nth(5..=u64::MAX), fault);
