@@ -92,9 +92,13 @@ fn a_sync_splits_a_read_that_the_server_refuses() {
     for settings in [few_results, small_replies] {
         let world = World::new(settings);
         world.store().fill("Article", 2, 256, 1);
-        world.run("col copy Article Copy --sync").with(0);
+        world
+            .run("col copy Article Copy --sync --transport grpc")
+            .with(0);
         add_objects(world.store(), 7, 300);
-        world.run("col copy Article Copy --sync").with(0);
+        world
+            .run("col copy Article Copy --sync --transport grpc")
+            .with(0);
         world.assert_equal("Article", "Copy");
     }
 }
