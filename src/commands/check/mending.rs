@@ -24,6 +24,7 @@ impl Mending<'_> {
     pub async fn resolve(&self, check: &IndexCheck<'_>, tenants: &BTreeSet<Tenant>) -> Result<()> {
         if self.resolve_doubts(check, tenants).await? || self.follows_another {
             check.flush(tenants).await?;
+            check.drain_queue(tenants).await?;
         }
         Ok(())
     }
@@ -36,6 +37,7 @@ impl Mending<'_> {
         check.mend(&self.mender, misses).await?;
         self.resolve_doubts(check, &tenants).await?;
         check.flush(&tenants).await?;
+        check.drain_queue(&tenants).await?;
         check.look_again(&keys).await
     }
 

@@ -249,7 +249,7 @@ impl IndexStage<'_> {
             *self.result.queued.get_or_insert(0) += queued;
             return Ok(());
         }
-        self.check.wait_for_queue(tenants).await?;
+        self.check.drain_queue(tenants).await?;
         let (before, progress) = (self.result.clone(), &target.session.policy.progress);
         let (mut may_repeat, mut rounds) = (true, Rounds::default());
         // Mending can cut other objects off in a graph, so only a round that mends nothing counts.

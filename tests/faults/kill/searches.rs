@@ -225,6 +225,18 @@ fn a_job_waits_for_the_queue_unless_it_stalls() {
 }
 
 #[test]
+fn the_indexes_are_flushed_after_the_queue() {
+    let (world, restore) = world();
+    let (store, (tell, told)) = (world.store().clone(), std::sync::mpsc::channel());
+    store.queue_vectors(3);
+    world.at_request(2, FLUSH, move || {
+        tell.send(store.unfindable("Copy")).unwrap()
+    });
+    world.run(&restore).with(0);
+    assert_eq!(told.try_recv().unwrap(), []);
+}
+
+#[test]
 fn a_move_waits_for_the_index_before_it_blocks_writes() {
     let (world, _) = world();
     let (store, (tell, told)) = (world.store().clone(), std::sync::mpsc::channel());

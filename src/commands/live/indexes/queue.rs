@@ -96,16 +96,19 @@ impl IndexCheck<'_> {
     }
 
     /// Returns once the vectors that are queued now are in their indexes. Fails with [`Kind::Exhausted`] if a queue stalls.
-    pub async fn wait_for_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    /// True if the server was seen to have a queue.
+    pub async fn wait_for_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         if self.indexes.is_empty() || tenants.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         let (began, name, mut backlog) = (Instant::now(), &self.live.name, Backlog::default());
         let worked = self.live.client.age();
         let (mut before, mut moved, mut said) = (None, began, None::<Instant>);
         loop {
             let retries = self.live.policy.progress.retries();
-            let left = self.shards(tenants).await?.map(|it| backlog.left_after(it));
+            let shards = self.shards(tenants).await?;
+            let has_queue = shards.iter().flatten().any(|it| it.has_queue);
+            let left = shards.map(|it| backlog.left_after(it));
             if self.live.policy.progress.retries() > retries {
                 // After a restart, a shard reports an empty queue until a request has loaded it.
                 self.load(tenants).await?;
@@ -113,7 +116,7 @@ impl IndexCheck<'_> {
                 continue;
             }
             if left == Some(0) || left.is_none() && !self.is_indexing().await? {
-                return Ok(());
+                return Ok(has_queue || said.is_some());
             }
             if std::mem::replace(&mut before, left) != left {
                 moved = Instant::now();
@@ -137,6 +140,14 @@ impl IndexCheck<'_> {
             }
             self.pause(interval(began)).await?;
         }
+    }
+
+    /// Waits for the queue and flushes once more: the server does not flush what a queue adds to a flat index.
+    pub async fn drain_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        if self.wait_for_queue(tenants).await? {
+            self.flush(tenants).await?;
+        }
+        Ok(())
     }
 
     fn is_overdue(&self, since: Instant) -> bool {
