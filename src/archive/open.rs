@@ -68,7 +68,7 @@ impl Opened {
             return error;
         };
         let sort = match frame.path.is_empty() {
-            true => "block",
+            true => "frame",
             false => "file",
         };
         let path = self.at.path();

@@ -179,7 +179,7 @@ impl Damaged {
         match opened {
             Ok(archive) if archive.is_ours() => return Damaged::listed(archive, secret, doubts),
             Ok(_) => {
-                let message = "it was written by another program and has no blocks to save";
+                let message = "it was written by another program and has no frames to save";
                 return Err(
                     Error::new(Kind::Incompatible, message).with_hint("restore it as it is")
                 );

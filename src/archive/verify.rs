@@ -170,7 +170,7 @@ impl Archive {
             .is_some_and(|trailer| trailer.integrity.digest.is_none())
         {
             warnings.push(
-                "the archive has no digest; only the checksums of its blocks were checked"
+                "the archive has no digest; only the checksums of its frames were checked"
                     .to_owned(),
             );
         }

@@ -175,7 +175,7 @@ pub fn reader_of(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result
             Some(note) => return Ok(Some(note.reader)),
             None if !storage.exists(&format!("{folder}/{name}"))? => {}
             // A newer version may have written it.
-            None => return Ok(Some("an unknown run".to_owned())),
+            None => return Ok(Some("an unknown process".to_owned())),
         }
     }
     Ok(None)

@@ -122,7 +122,7 @@ pub fn render_differences(asked: &Identity, unfinished: &Identity) -> String {
         .differences(unfinished)
         .into_iter()
         .map(|(name, ours, theirs)| vec![name, shown(&ours), shown(&theirs)]);
-    render_table(&["", "this run", "unfinished job"], rows, &[])
+    render_table(&["", "this command", "unfinished job"], rows, &[])
 }
 
 fn shown(value: &str) -> String {
@@ -189,7 +189,10 @@ pub(crate) fn render_result(
     };
     let mut parts = vec![counted(summary.tally.accepted, "object")];
     if kept.accepted > 0 {
-        parts[0].push_str(&format!(" ({} in earlier runs)", grouped(kept.accepted)));
+        parts[0].push_str(&format!(
+            " ({} in earlier attempts)",
+            grouped(kept.accepted)
+        ));
     }
     if summary.tally.rejected > 0 {
         parts.push(format!("{} rejected", grouped(summary.tally.rejected)));
@@ -298,9 +301,9 @@ mod tests {
         unfinished.with_vectors = false;
         assert_eq!(
             render_differences(&asked, &unfinished),
-            "             this run  unfinished job\n\
-             vectors      yes       no\n\
-             compression  -         gzip"
+            "             this command  unfinished job\n\
+             vectors      yes           no\n\
+             compression  -             gzip"
         );
     }
 
@@ -345,7 +348,7 @@ mod tests {
         summary.notes.push("2 objects were added meanwhile".into());
         assert_eq!(
             text(&summary, 41_300),
-            "incomplete: backup of `Article`: 120,000 objects (41,300 in earlier runs), 3 rejected, \
+            "incomplete: backup of `Article`: 120,000 objects (41,300 in earlier attempts), 3 rejected, \
              1.2 GB, 2m 05s\n  note: 2 objects were added meanwhile"
         );
         summary.verdict = Verdict::Different;

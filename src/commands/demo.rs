@@ -259,7 +259,7 @@ async fn backup_killed_and_resumed(
     let archive = PathBuf::from(ended.stdout.trim());
     let pages_read = sandbox.count("POST", READ);
     say(&format!(
-        "backup: resumed and complete, {} pages read in the second run: {}",
+        "backup: resumed and complete, {} pages read in the second attempt: {}",
         pages_read - before,
         archive.display()
     ));

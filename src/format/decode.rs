@@ -57,11 +57,11 @@ pub fn decode_exact(codec: Codec, stored: &[u8], limit: usize) -> Result<Vec<u8>
     });
     outcome.map_err(|cause| cannot_read(cause, codec))?;
     if text.len() > limit {
-        return Err(damaged(format!("a block holds more than {limit} bytes")));
+        return Err(damaged(format!("a frame holds more than {limit} bytes")));
     }
     if !rest.is_empty() {
         return Err(damaged(format!(
-            "data follow the end of a block: {} bytes",
+            "data follow the end of a frame: {} bytes",
             rest.len()
         )));
     }

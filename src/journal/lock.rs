@@ -140,9 +140,9 @@ fn acquire(file: &File) -> std::io::Result<bool> {
 
 fn held(file: &mut File, what: &str) -> Error {
     let by =
-        read_holder(file).map_or_else(|| "another run".to_owned(), |holder| holder.to_string());
+        read_holder(file).map_or_else(|| "another process".to_owned(), |holder| holder.to_string());
     Error::new(Kind::Locked, format!("{what} is in use by {by}"))
-        .with_hint("wait until that run ends, or stop it")
+        .with_hint("wait until that process ends, or stop it")
 }
 
 fn write_holder(file: &mut File) -> std::io::Result<()> {

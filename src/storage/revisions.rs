@@ -112,7 +112,10 @@ impl Revisions<'_> {
 
     fn busy(&self) -> Error {
         let path = self.storage.path(self.key);
-        Error::transient(format!("other runs keep changing `{}`", path.display()))
+        Error::transient(format!(
+            "other processes keep changing `{}`",
+            path.display()
+        ))
     }
 
     /// Deletes superseded revisions, and all objects of a removed file. The revision that says so goes last.

@@ -123,7 +123,7 @@ const ROWS: [Row; 19] = [
         how: "the same job in another process",
         reach: at_work,
         says: "error: the backup of `Article` into `*` is in use by process * on * since *\n  \
-               hint: wait until that run ends, or stop it\n",
+               hint: wait until that process ends, or stop it\n",
     },
     Row {
         code: 12,
@@ -136,7 +136,7 @@ const ROWS: [Row; 19] = [
         code: 13,
         how: "an archive with one flipped bit",
         reach: flipped_bit,
-        says: "error: block * of `flipped` is damaged: its checksum is *, expected *\n  \
+        says: "error: frame * of `flipped` is damaged: its checksum is *, expected *\n  \
                hint: replace it with an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`\n",
     },
     Row {

@@ -267,7 +267,10 @@ fn messages_name_what_happens_and_say_it_once() {
     let world = World::with(5);
     let id = world.store().dump("Article")[3].id.to_string();
     let selected = world.run(&format!("col backup Article --ids {id}")).with(0);
-    assert!(!selected.stderr.contains("earlier run"), "{selected:#?}");
+    assert!(
+        !selected.stderr.contains("earlier attempt"),
+        "{selected:#?}"
+    );
 
     let archive = world.run("col backup Article").with(0).path();
     let text = std::fs::read(world.path().join(archive)).unwrap();

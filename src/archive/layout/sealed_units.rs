@@ -36,7 +36,7 @@ impl SealedUnits {
         frames.get(index as usize).ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
-                format!("the archive has no block {index}"),
+                format!("the archive has no frame {index}"),
             )
         })
     }
@@ -64,7 +64,7 @@ impl SealedUnits {
         if frame.length > MAX_UNIT {
             return Err(Error::new(
                 Kind::Difference,
-                format!("it has {} bytes, more than any block has", frame.length),
+                format!("it has {} bytes, more than any frame has", frame.length),
             ));
         }
         let mut bytes = self.buffers.take_filled(frame.length as usize);

@@ -223,7 +223,7 @@ fn a_damaged_frame_is_reported_and_none_of_its_objects_is_read() {
     assert!(
         error
             .message()
-            .starts_with(&format!("block 3 of `{name}` is damaged: its checksum is ")),
+            .starts_with(&format!("frame 3 of `{name}` is damaged: its checksum is ")),
         "{error}"
     );
     assert!(error.hint().is_some());
@@ -265,7 +265,7 @@ fn a_block_of_terabytes_is_refused_before_it_is_read() {
     let error = Archive::open(&path).unwrap().verify().unwrap_err();
     assert_eq!(error.kind(), Kind::Difference, "{error}");
     assert!(
-        error.message().contains("more than any block has"),
+        error.message().contains("more than any frame has"),
         "{error}"
     );
 }

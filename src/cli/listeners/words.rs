@@ -153,7 +153,7 @@ fn differing(differences: &[(String, String, String)]) -> String {
     let rows = differences
         .iter()
         .map(|(name, then, now)| vec![name.clone(), or_dash(then), or_dash(now)]);
-    render_table(&["", "first run", "this run"], rows, &[])
+    render_table(&["", "first attempt", "this command"], rows, &[])
 }
 
 fn more_rejects(run: &RunState) -> Option<String> {

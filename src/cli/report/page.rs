@@ -150,7 +150,7 @@ fn figures(facts: &Facts<'_>) -> Markup {
         ("data", numbers::bytes(tally.bytes)),
         ("running time", numbers::duration(running)),
         (
-            "runs",
+            "attempts",
             grouped(runs.len() as u64 + facts.history.dropped_runs),
         ),
         ("retries", grouped(state.retries)),

@@ -185,7 +185,7 @@ impl Panel {
 pub fn timeline(history: &History) -> Markup {
     if history.runs.is_empty() {
         return html! {
-            section { h2 { "Timeline" } p.more { "The run was not recorded." } }
+            section { h2 { "Timeline" } p.more { "The attempt was not recorded." } }
         };
     }
     let spans = spans(&history.runs);
@@ -220,7 +220,7 @@ pub fn timeline(history: &History) -> Markup {
                     span.key.rate {} "objects per second "
                     span.key.memory {} "memory "
                     @if has_outages { span.key.outage {} "requests failed and were retried " }
-                    @if spans.len() > 1 { p { "The time between two runs is cut out." } }
+                    @if spans.len() > 1 { p { "The time between two attempts is cut out." } }
                 }
             }
         }

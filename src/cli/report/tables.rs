@@ -120,11 +120,11 @@ pub fn runs(history: &History) -> Markup {
     let shown = runs.iter().skip(runs.len().saturating_sub(MAX_ROWS));
     let more = match (earlier, is_first_known) {
         (0, true) => None,
-        (0, false) => Some("Earlier runs were not recorded, because they ran without --report or were killed at their start.".to_owned()),
-        (earlier, _) => Some(format!("{} are not listed.", counted(earlier, "earlier run"))),
+        (0, false) => Some("Earlier attempts were not recorded, because they ran without --report or were killed at their start.".to_owned()),
+        (earlier, _) => Some(format!("{} are not listed.", counted(earlier, "earlier attempt"))),
     };
     Table {
-        title: "Runs",
+        title: "Attempts",
         heading: &["started", "took", "objects", "ended"],
         numbers: &[1, 2],
         rows: shown.map(row).collect(),

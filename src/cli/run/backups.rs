@@ -546,7 +546,7 @@ impl Run {
             grouped((judged - deleted - pruned.by_others) as u64)
         );
         if pruned.by_others > 0 {
-            note += &format!(", {} deleted by another run", pruned.by_others);
+            note += &format!(", {} deleted by another process", pruned.by_others);
         }
         if pruned.later > 0 {
             note += "; a prune at least one hour later frees the space of folder archives";

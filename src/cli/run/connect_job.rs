@@ -128,7 +128,7 @@ impl Reconnection {
                 ),
             )
             .with_kept("nothing was changed")
-            .with_hint("leave --profile out; the job uses the connection of its first run"));
+            .with_hint("leave --profile out; the job uses the connection of its first attempt"));
         }
         args.profile.clone_from(&reached.profile);
         self.job.flags.insert("profile");
@@ -195,7 +195,7 @@ impl Reconnection {
         )
         .with_kept("nothing was changed")
         .with_hint(format!(
-            "set `{name}` for {url} as in the first run, or pass --api-key-file"
+            "set `{name}` for {url} as in the first attempt, or pass --api-key-file"
         ))
     }
 

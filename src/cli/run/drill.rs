@@ -218,6 +218,6 @@ impl RequiredDrills {
         }
         let faults: Vec<&str> = faults.iter().map(String::as_str).collect();
         Err(Error::new(Kind::Difference, some_of(&faults))
-            .with_hint("look at the last run of `backups drill`, or schedule one"))
+            .with_hint("look at the output of the last `backups drill`, or schedule one"))
     }
 }

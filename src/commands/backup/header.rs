@@ -284,7 +284,7 @@ impl Backup<'_> {
         open_base(&self.storage, base)?.map(drop).map_err(|why| {
             Error::new(Kind::Exhausted, why)
                 .with_kept("no archive was made")
-                .with_hint("the next run starts over")
+                .with_hint("the next attempt starts over")
         })
     }
 

@@ -133,7 +133,7 @@ impl Lineage {
         match archive.index(&copy) {
             Err(error) if error.kind() == Kind::Unauthorised && archive.is_encrypted() => {
                 Ok(Err(format!(
-                    "the index of `{}` is encrypted, and the state folder has no copy of it; keep that folder, or pass --index-key",
+                    "the index of `{}` is encrypted, and the state directory has no copy of it; keep that directory, or pass --index-key",
                     base.name
                 )))
             }

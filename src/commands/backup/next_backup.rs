@@ -59,7 +59,7 @@ pub(super) fn say(session: &Session, state: &State, is_followed: bool) {
         false => "no new backup was made",
     };
     session.reporter.event(&Event::Note(&format!(
-        "an earlier run finished the archive `{archive}`, and only its verification was left for this run; {next}"
+        "an earlier attempt finished the archive `{archive}`, and only its verification was left for this attempt; {next}"
     )));
 }
 

@@ -88,10 +88,10 @@ pub(super) fn remove_replaced(session: &Session, storage: &dyn Storage, archive:
     match catalog::remove(storage, archive, Timestamp::now()) {
         Ok(Removal::Read(_)) => {}
         Ok(_) => session.reporter.event(&Event::Note(&format!(
-            "`{archive}` of the first attempt is deleted"
+            "`{archive}` of the first reading is deleted"
         ))),
         Err(error) => session.warn(&format!(
-            "`{archive}` of the first attempt is kept: {error}"
+            "`{archive}` of the first reading is kept: {error}"
         )),
     }
 }

@@ -297,7 +297,7 @@ impl Verb for Repair<'_> {
 
 fn summary_of(report: &CheckReport) -> Summary {
     let mut notes = vec![format!(
-        "this run has mended {}",
+        "this attempt has mended {}",
         counted(report.mended, "object")
     )];
     if report.unfindable > 0 {

@@ -107,7 +107,7 @@ pub(super) fn check_may_begin(request: &ClearOptions, plan: &ClearPlan) -> Resul
     if plan.is_resumed {
         let message = format!("the unfinished clear of `{name}` has ended meanwhile");
         return Err(Error::new(Kind::Mismatch, message)
-            .with_kept("nothing was deleted by this run")
+            .with_kept("nothing was deleted by this command")
             .with_hint("run the command again to see and confirm its plan"));
     }
     if !plan.found.is_there {

@@ -153,7 +153,7 @@ impl Operation for ClearOperation<'_> {
         let message =
             format!("job {id} deletes collection `{name}`, and its process may still be alive");
         Err(Error::new(Kind::Mismatch, message)
-            .with_kept("nothing was changed by this run")
+            .with_kept("nothing was changed by this command")
             .with_hint(format!(
                 "make sure that the process has ended, then run `elysiactl jobs resume {id}`"
             )))

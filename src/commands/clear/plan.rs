@@ -229,7 +229,7 @@ fn describe(
     let mut plan = Plan::new(format!("{verb} collection `{name}`"));
     let exists = match found.is_there {
         true => "yes",
-        false => "no: an earlier run deleted it, and this run re-creates it",
+        false => "no: an earlier attempt deleted it, and this command re-creates it",
     };
     plan.typed("exists", exists, found.is_there)
         .server(client.address(), &found.version);

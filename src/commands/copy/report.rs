@@ -226,7 +226,7 @@ impl Member<'_> {
         if let Some(time) = left_blocked::total(folder)? {
             let (name, time) = (&self.request.collection, humantime::format_duration(time));
             notes.push(format!(
-                "interrupted runs had left writes to `{name}` blocked for up to {time} in total"
+                "interrupted attempts had left writes to `{name}` blocked for up to {time} in total"
             ));
         }
         if stays {
@@ -260,7 +260,7 @@ impl Member<'_> {
             || block_writes(&folder.state()?)?.is_some() && facts.cut_over_done().is_none()
             || self.alias()?.is_some() && facts.is_switched().is_none();
         if is_late {
-            notes.push("an earlier run had finished the collection, so the new flags of this run were not applied to it".to_owned());
+            notes.push("an earlier attempt had finished the collection, so the new flags of this attempt were not applied to it".to_owned());
             return Ok(Verdict::Incomplete);
         }
         Ok(Verdict::Complete)

@@ -204,7 +204,7 @@ pub(crate) async fn outwait(session: &Session, hold: &Hold) -> Result<()> {
 /// The error for work that a process on any machine is doing.
 pub(crate) fn in_use(what: &str, holder: &Holder) -> Error {
     Error::new(Kind::Locked, format!("{what} is in use by {holder}"))
-        .with_hint("wait until that run ends, or pass --resume to take it over")
+        .with_hint("wait until that process ends, or pass --resume to take it over")
 }
 
 /// Replaces an error that follows from a takeover or from the loss of the store, such as the interruption that both cause.

@@ -107,7 +107,7 @@ impl Earlier {
             names.collect::<Vec<_>>().join(", ")
         );
         Err(Error::new(Kind::Mismatch, message)
-            .with_hint("use the settings of the first run, or pass --restart to start over"))
+            .with_hint("use the settings of the first attempt, or pass --restart to start over"))
     }
 
     /// The error that leaves the decision to the user.
@@ -125,7 +125,7 @@ impl Earlier {
         );
         let hint = match (&self.state.reached, &session.reached) {
             (Some(there), Some(here)) if there.url != here.url => format!(
-                "that job belongs to {}, and this run connects to {}; run `elysiactl jobs resume {job}` or `elysiactl jobs cancel {job}` first, or use another --state-dir for each server",
+                "that job belongs to {}, and this command connects to {}; run `elysiactl jobs resume {job}` or `elysiactl jobs cancel {job}` first, or use another --state-dir for each server",
                 there.url, here.url
             ),
             _ => "pass --resume to continue, or --restart to start over".to_owned(),

@@ -262,7 +262,7 @@ fn keep_needed(
         let file = &archived.entry.file;
         let needed = match jobs.needs(file) {
             Some(job) => Some(job),
-            None if request.groups_of.contains(file) => Some("this run has made it".to_owned()),
+            None if request.groups_of.contains(file) => Some("this command has made it".to_owned()),
             None if used.contains(file) => catalog::reader_of(storage, file, now)?,
             None => None,
         };
@@ -399,7 +399,7 @@ pub fn prune(
     let (jobs, changed) = (Jobs::unfinished(session)?, changed_groups(&*storage, plan)?);
     for group in &changed {
         session.warn(&format!(
-            "no archive of `{}` is deleted, because another run is deleting its archives; run `elysiactl backups prune` again",
+            "no archive of `{}` is deleted, because another process is deleting its archives; run `elysiactl backups prune` again",
             group.collection
         ));
     }

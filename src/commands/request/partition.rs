@@ -43,7 +43,7 @@ impl Request {
                 "leave --format out, or pass --format jsonl or --format parquet",
             ),
             Work::Copy(all) if all.iter().any(|it| it.sync.is_some()) => refused(
-                "--checkpoint excludes --sync, because the record of a standby needs a lasting state folder",
+                "--checkpoint excludes --sync, because the record of a standby needs a lasting state directory",
                 "leave --checkpoint out, and keep the folder of --state-dir on a volume",
             ),
             _ if self.partition.is_none() => Ok(()),

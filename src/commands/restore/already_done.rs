@@ -32,10 +32,11 @@ pub(super) async fn answer_again(
     {
         let here = client.address();
         let (job, target) = (&state.job, &state.spec.identity.target);
-        let what =
-            format!("job {job} restored `{target}` at {began}, and this run connects to {here}");
+        let what = format!(
+            "job {job} restored `{target}` at {began}, and this command connects to {here}"
+        );
         return Err(Error::new(Kind::Mismatch, what)
-            .with_kept("nothing was changed by this run")
+            .with_kept("nothing was changed by this command")
             .with_hint(format!("pass --restart to restore it at {here}, too")));
     }
     let (is_merge, different) = (state.spec.identity.merge, Verdict::Different.exit_code());

@@ -363,7 +363,7 @@ fn check_address(session: &Session, run: &RunState, here: &str) -> Result<()> {
         return Ok(());
     }
     let message = format!(
-        "run {id} cannot continue: it belongs to {address}, and this run connects to {here}"
+        "run {id} cannot continue: it belongs to {address}, and this command connects to {here}"
     );
     Err(Error::new(Kind::Mismatch, message)
         .with_kept("the run is unchanged")

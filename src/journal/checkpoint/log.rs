@@ -149,7 +149,7 @@ impl Log {
     fn too_busy(&self) -> Error {
         let path = self.common.shelf.storage().path(&self.name);
         let message = format!("another process keeps writing `{}`", path.display());
-        Error::new(Kind::Locked, message).with_hint("wait until that run ends, or stop it")
+        Error::new(Kind::Locked, message).with_hint("wait until that process ends, or stop it")
     }
 
     /// Reads the last record and makes the local folders from it, without their histories.

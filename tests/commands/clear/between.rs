@@ -249,7 +249,7 @@ async fn a_deleted_collection_is_not_recreated_on_another_server() {
         let error = outcome.unwrap_err();
         assert_eq!(error.kind(), Kind::Mismatch, "{error}");
         let words = format!(
-            "it belongs to `Article` at {home}, and this run connects to {}",
+            "it belongs to `Article` at {home}, and this command connects to {}",
             away.sandbox.url()
         );
         assert!(error.message().contains(&words), "{error}");

@@ -105,7 +105,7 @@ fn a_job_and_an_archive_that_appear_during_a_run_are_found() {
     let ended = world.run("col backup --all -o b").with(8);
     for words in [
         "is unfinished (job abcdef01)",
-        "is an unfinished archive of an unknown run",
+        "is an unfinished archive of an unknown job",
     ] {
         assert!(ended.stderr.contains(words), "{ended:#?}");
     }

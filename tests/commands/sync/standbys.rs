@@ -150,7 +150,10 @@ fn a_target_without_the_right_record_is_refused() {
     let words = sites
         .words("Article", "")
         .replace(&sites.source.sandbox.url(), &other.sandbox.url());
-    assert_says(&sites.standby.run(&words).with(8), "this run reads from");
+    assert_says(
+        &sites.standby.run(&words).with(8),
+        "this command reads from",
+    );
     sites.standby.run(&format!("{words} --moved")).with(0);
     sites.sync("--moved").with(0);
 

@@ -76,8 +76,8 @@ fn a_second_host_is_refused_while_the_first_one_is_running() {
     let error = second.stderr.find("error: ").unwrap();
     assert_eq!(
         told(&world, &second.stderr[error..]),
-        "error: another run is backing up `Article` into `out`: job JOB, process PID on HOST, last active at TIME\n  \
-         hint: wait until that run ends, or stop it\n"
+        "error: another process is backing up `Article` into `out`: job JOB, process PID on HOST, last active at TIME\n  \
+         hint: wait until that process ends, or stop it\n"
     );
     assert_eq!((before.len(), &before), (2, &world.hidden("out")));
     let jobs = world.run("jobs ls --state-dir elsewhere --json").with(0);
@@ -135,7 +135,7 @@ fn an_unfinished_archive_without_a_lease_is_reported_and_kept() {
         let [left] = world.hidden("out").try_into().unwrap();
         world.store().fill("Article_full", 10, 4, 1);
         let ended = world.run(&words).with(0);
-        let warning = format!("warning: `out/{left}` is an unfinished archive of an unknown run");
+        let warning = format!("warning: `out/{left}` is an unfinished archive of an unknown job");
         assert!(ended.stderr.contains(&warning), "{ended:#?}");
         assert_eq!(world.hidden("out"), [left.as_str()]);
         // The warning does not appear for another collection.
@@ -292,7 +292,7 @@ fn if_several_runs_start_at_once_only_one_continues() {
             assert!(
                 loser
                     .stderr
-                    .contains("another run is backing up `Article` into `out`: job ")
+                    .contains("another process is backing up `Article` into `out`: job ")
             );
         }
         world.sandbox.faults().clear();
@@ -325,9 +325,9 @@ fn a_run_that_was_replaced_stops_and_its_job_starts_over() {
         let error = ended.stderr.find("error: ").unwrap();
         assert_eq!(
             &ended.stderr[error..],
-            "error: the backup into `out` has lost its lease: the file was deleted, or another run took over because this one was inactive for too long\n  \
+            "error: the backup into `out` has lost its lease: the file was deleted, or another process took over because this one was inactive for too long\n  \
              kept: nothing; an unfinished archive without its lease cannot be completed\n  \
-             hint: once no other run writes there, start over with --resume\n"
+             hint: once no other process writes there, start over with --resume\n"
         );
         assert_eq!(
             (world.archives("out"), world.hidden("out")),

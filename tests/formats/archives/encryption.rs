@@ -180,7 +180,7 @@ fn a_writer_without_its_state_folder_needs_the_index_key_which_opens_no_object()
             .with(0)
     };
     night("1", "");
-    assert_says(&night("2", ""), "the state folder has no copy of it");
+    assert_says(&night("2", ""), "the state directory has no copy of it");
     assert_says(&night("3", "--decrypt-with a.key"), "0 objects stored");
     night("4", "--index-key index.key");
     change(world.store(), 1);

@@ -252,7 +252,7 @@ fn two_hosts(desk: &Desk) -> Ended {
         std::thread::spawn(move || over.send(running.wait()));
     }
     let loser = ended.recv().unwrap().with(11);
-    let said = "another run is backing up `Article` into `s3://backups`: job ";
+    let said = "another process is backing up `Article` into `s3://backups`: job ";
     assert!(loser.stderr.contains(said), "{loser:#?}");
     desk.world.sandbox.faults().clear();
     let winner = ended.recv().unwrap().with(0);

@@ -8,7 +8,7 @@ use crate::cli::exit::ExitCode;
 use crate::cli::flags::compare::VerifyArgs;
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, Outcome};
-use crate::count::counted;
+use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::event::{Event, Plan, Reporter};
 
@@ -68,7 +68,8 @@ async fn verify_one(run: &Run, args: &VerifyArgs, file: &str) -> Result<ExitCode
         .field("archive", path.display())
         .number("objects", verdict.object_count)
         .number("missing objects", verdict.lost)
-        .number("checked blocks", verdict.frames)
+        .words("checked frames", grouped(verdict.frames))
+        .member("checked_blocks", verdict.frames)
         .field("digest", verdict.digest)
         .field("verdict", word)
         .member("is_complete", verdict.is_whole);

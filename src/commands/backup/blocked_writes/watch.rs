@@ -84,7 +84,7 @@ impl Watch {
             Kind::Exhausted,
             format!("`{name}` was not read within {limit}, the limit of --block-writes-at-most"),
         )
-        .with_kept("no archive was made; the next run starts over")
+        .with_kept("no archive was made; the next attempt starts over")
         .with_hint("pass a higher --block-writes-at-most")
     }
 }

@@ -265,14 +265,14 @@ impl LeaseRequest<'_> {
         Error::new(
             Kind::Locked,
             format!(
-                "another run is backing up `{}` into `{}`: {}, last active at {}",
+                "another process is backing up `{}` into `{}`: {}, last active at {}",
                 self.collection,
                 place.display(),
                 note.who(),
                 note.heartbeat
             ),
         )
-        .with_hint("wait until that run ends, or stop it")
+        .with_hint("wait until that process ends, or stop it")
     }
 }
 

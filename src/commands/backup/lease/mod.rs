@@ -188,12 +188,12 @@ fn lost(storage: &dyn Storage) -> Error {
     Error::new(
         Kind::Locked,
         format!(
-            "the backup into `{}` has lost its lease: the file was deleted, or another run took over because this one was inactive for too long",
+            "the backup into `{}` has lost its lease: the file was deleted, or another process took over because this one was inactive for too long",
             storage.path("").display()
         ),
     )
     .with_kept("nothing; an unfinished archive without its lease cannot be completed")
-    .with_hint("once no other run writes there, start over with --resume")
+    .with_hint("once no other process writes there, start over with --resume")
 }
 
 fn beat(stored: Arc<StoredNote>, stop: Stop) -> Result<Heartbeat> {

@@ -79,7 +79,7 @@ impl LeaseRequest<'_> {
                 continue;
             }
             self.session.warn(&format!(
-                "`{}` is an unfinished archive of an unknown run; if no other run writes it, delete it by hand",
+                "`{}` is an unfinished archive of an unknown job; if no other process writes it, delete it by hand",
                 self.storage.path(&staging.key()).display()
             ));
         }

@@ -259,7 +259,7 @@ fn find(
     }
     if about.source_address != source.address() && !session.is_moved {
         let (then, now) = (&about.source_address, source.address());
-        let message = format!("standby `{name}` follows {then}, and this run reads from {now}");
+        let message = format!("standby `{name}` follows {then}, and this command reads from {now}");
         return Err(refused(
             message,
             "pass --moved if the source has a new address",

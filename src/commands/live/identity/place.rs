@@ -44,7 +44,7 @@ fn elsewhere(state: &State, began: &str, here: &str) -> Error {
     refused(
         state,
         &format!(
-            "it belongs to `{}` at {began}, and this run connects to {here}",
+            "it belongs to `{}` at {began}, and this command connects to {here}",
             subject(state)
         ),
     )

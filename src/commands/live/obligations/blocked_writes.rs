@@ -152,7 +152,7 @@ impl WriteBlock<'_> {
         if !self.is_recorded()? {
             let (name, job) = (self.name, self.folder.id());
             self.session.reporter.event(&Event::Note(&format!(
-                "writes to `{name}` are blocked now; if this run is killed, `elysiactl jobs cancel {job}` allows them again"
+                "writes to `{name}` are blocked now; if this process is killed, `elysiactl jobs cancel {job}` allows them again"
             )));
         }
         self.folder.save_obligation(&Obligation::BlockedWrites {
