@@ -417,11 +417,12 @@ fn check_is_there(is_there: bool, state: &State) -> Result<()> {
 fn hint(kind: JobKind) -> &'static str {
     match kind {
         JobKind::Backup => "start the backup over with `--restart`",
-        JobKind::Restore => "continue with `--restart --merge`; existing objects are written again",
+        JobKind::Restore | JobKind::Copy => {
+            "start over with `--restart`, which deletes a collection that the job has created; to keep it, run `jobs cancel`, then repeat the command with `--merge`"
+        }
         JobKind::Clear => {
             "run the clear again with `--restart`; a deleted collection is re-created from `definition.json`"
         }
-        JobKind::Copy => "continue with `--restart --merge`; existing objects are written again",
     }
 }
 

@@ -192,7 +192,8 @@ fn a_missing_or_damaged_journal_exits_9_and_a_restart_works() {
     let (world, words) = killed_restore();
     std::fs::remove_dir_all(job_folder(&world).join("journal")).unwrap();
     let ended = world.run(&format!("{words} --resume")).with(9);
-    assert!(ended.stderr.contains("--restart --merge"), "{ended:#?}");
+    let hint = "`--restart`, which deletes a collection that the job has created";
+    assert!(ended.stderr.contains(hint), "{ended:#?}");
     world.run(&format!("{words} --restart --force")).with(0);
     world.assert_equal("Article", "Copy");
 }
