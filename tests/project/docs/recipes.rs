@@ -382,6 +382,7 @@ fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_
         read("deploy/systemd/elysiactl-drill.service"),
     );
     let cron = after(&page, "0 9 * * 0 ");
+    assert_eq!(after(&unit, "Environment=XDG_CONFIG_HOME="), "/etc");
     let job = read("deploy/kubernetes/drill/cronjob.yaml");
     for (line, keeps_state) in [
         (&cron[cron.find("elysiactl ").unwrap()..], true),
@@ -391,6 +392,7 @@ fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_
         let (first, second) = (world(), world());
         second.run("col rm Article Tenanted --force").with(0);
         crontab().install(&first);
+        crontab().install(&second);
         assert_eq!(crontab().night(&first), [0]);
         let check = "backups check --max-drill-age 8d";
         first.run(check).with(13);
