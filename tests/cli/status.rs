@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use elysiactl::sandbox::{Activity, sample_definition};
+use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
@@ -138,4 +138,21 @@ fn status_and_health_name_read_only_shards() {
             .stdout
             .contains("1 shard of Article")
     );
+}
+
+#[test]
+fn a_promoted_standby_is_a_problem_until_a_sync_passes() {
+    let (world, sync) = (safe_world(), "col copy Article Spare --sync --resume");
+    world.run(sync).with(0);
+    world.store().fill("Spare", 1, 4, 2);
+    world.run(&format!("{sync} --dry-run")).with(8);
+    world.run("status Article").with(0);
+    world.run(sync).with(8);
+    let found = problem(&world, "Article", "standbys");
+    assert!(found["message"].to_string().contains("no longer a standby"));
+    world
+        .store()
+        .put("Spare", "", sample_id("Spare", 2, 0), None);
+    world.run(sync).with(0);
+    world.run("status Article").with(0);
 }

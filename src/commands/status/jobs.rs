@@ -138,7 +138,15 @@ impl LocalState {
                 Some(lag) => format!("{what} is {} behind", roughly(lag)),
                 None => format!("{what} has had no complete sync"),
             };
-            let finding = if lag.is_some_and(|lag| lag <= request.max_lag) {
+            let finding = if it.is_promoted {
+                let message =
+                    format!("{what} is no longer a standby: another program has written to it");
+                let remedy = format!(
+                    "if applications use it now, sync in the other direction with --adopt, or remove its record `{}`; otherwise delete that collection and sync again",
+                    it.folder.display()
+                );
+                Finding::problem("standbys", message, remedy)
+            } else if lag.is_some_and(|lag| lag <= request.max_lag) {
                 Finding::fact("standbys", message)
             } else {
                 Finding::problem(

@@ -471,6 +471,7 @@ impl<'a> Follower<'a> {
         if rejected.is_empty() && left_out.is_empty() && searches == Verdict::Complete {
             self.standby.record.about.synced = Some(self.standby.started);
         }
+        self.standby.record.about.is_promoted = false;
         self.standby.record.save()?;
         let mut done = self.done.lock();
         done.dangling = self.dangling.lock().len() as u64;

@@ -16,6 +16,7 @@ pub(in crate::commands) struct StandbyLag {
     pub source_address: String,
     /// The start of the last complete sync.
     pub synced: Option<Timestamp>,
+    pub is_promoted: bool,
     pub folder: PathBuf,
 }
 
@@ -29,6 +30,7 @@ impl StandbyLag {
                 source: about.settings.source,
                 source_address: about.source_address,
                 synced: about.synced.and_then(|it| Timestamp::from_second(it).ok()),
+                is_promoted: about.is_promoted,
                 folder: folder.file(""),
             }));
         }

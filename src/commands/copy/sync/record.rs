@@ -60,6 +60,9 @@ pub(super) struct About {
     /// The latest creation time that a sync has seen in the source.
     #[serde(default)]
     pub last_created: Option<i64>,
+    /// True if a sync has met the write of another program, and none has finished since.
+    #[serde(default)]
+    pub is_promoted: bool,
 }
 
 impl About {
@@ -82,6 +85,7 @@ impl About {
             deleted_tenants: BTreeSet::new(),
             synced: None,
             last_created: None,
+            is_promoted: false,
         })
     }
 
@@ -117,6 +121,13 @@ impl About {
             return Err(unreadable(format!("it has version {}", about.version)));
         }
         Ok(Some(about))
+    }
+
+    fn save(&self, folder: &StandbyFolder) -> Result<()> {
+        let text = serde_json::to_vec(self).map_err(|cause| {
+            Error::new(Kind::Failed, "cannot record the standby").with_cause(cause)
+        })?;
+        folder.save(&text)
     }
 
     /// False if the syncs leave vectors out.
@@ -394,11 +405,17 @@ impl Record {
     /// Makes the whole record durable.
     pub fn save(&mut self) -> Result<()> {
         self.make_durable()?;
-        let text = serde_json::to_vec(&self.about).map_err(|cause| {
-            Error::new(Kind::Failed, "cannot record the standby").with_cause(cause)
-        })?;
         self.is_adopted = false;
-        self.folder.save(&text)
+        self.about.save(&self.folder)
+    }
+
+    /// Changes nothing else in the saved record, if there is one.
+    pub fn note_promotion(&self) -> Result<()> {
+        let Some(mut about) = About::read(&self.folder)? else {
+            return Ok(());
+        };
+        about.is_promoted = true;
+        about.save(&self.folder)
     }
 
     /// Deletes the record.

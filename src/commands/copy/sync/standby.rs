@@ -415,7 +415,14 @@ impl<'a> Standby<'a> {
         Ok(found)
     }
 
+    /// Also records it, for `status`.
     fn promoted(&self, why: &str) -> Error {
+        if !self.session.is_dry_run
+            && let Err(error) = self.record.note_promotion()
+        {
+            self.session
+                .warn(&format!("`status` will not show this refusal: {error}"));
+        }
         promoted(&self.request.name, self.target, why)
     }
 }
