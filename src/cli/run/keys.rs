@@ -120,7 +120,7 @@ pub(super) fn new_key(run: &Run, path: &Path) -> Result<Done> {
 pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
     let settings = run.key_settings()?;
     let keys = expand_some(&settings.encrypt_to, "recipients")?;
-    let recipients = match settings.passphrase_file {
+    let recipients = match &settings.passphrase_file {
         _ if !keys.is_empty() => Recipients::of_keys(&keys)?,
         Some(_) if !settings.decrypt_with.is_empty() => Recipients::of_new_passphrase(),
         _ => {
@@ -129,6 +129,7 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
             ));
         }
     };
+    let outdated = outdated_key(&run.profile()?.keys, &settings, &recipients);
     let session = run.looking_session()?;
     let from = destination(&args.scope.from)?;
     let scope = Scope {
@@ -159,5 +160,35 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
         counted(added, "archive")
     );
     run.screen.event(&Event::Note(&note));
+    if let Some((key, setting)) = outdated {
+        let warning = format!(
+            "new backups are still encrypted for {key}; to replace it, change `{setting}` in the profile"
+        );
+        run.screen.event(&Event::Warning(&warning));
+    }
     Ok(all.into())
+}
+
+/// A key that the profile encrypts for and that is not among the `new` ones, with the name of its setting. Recipients that
+/// cannot be read are left to the next backup to report.
+fn outdated_key(
+    profile: &KeySettings,
+    used: &KeySettings,
+    new: &Recipients,
+) -> Option<(String, &'static str)> {
+    if profile.encrypt_to.is_empty() {
+        let file = profile.passphrase_file.as_ref()?;
+        let absolute = |path: &Path| path.canonicalize().ok();
+        let is_new = new.is_passphrase()
+            && used.passphrase_file.as_deref().and_then(absolute) == absolute(file);
+        return (!is_new).then(|| {
+            (
+                format!("the passphrase in `{}`", file.display()),
+                "passphrase_file",
+            )
+        });
+    }
+    let old = Recipients::of_keys(&expand_some(&profile.encrypt_to, "recipients").ok()?).ok()?;
+    let key = old.names().iter().find(|it| !new.names().contains(it))?;
+    Some((format!("`{key}`"), "encrypt_to"))
 }

@@ -156,3 +156,17 @@ fn an_append_only_backup_deletes_nothing_of_a_checkpoint_in_its_bucket() {
     requests.retain(|(method, _)| !["GET", "HEAD", "PUT"].contains(&method.as_str()));
     assert_eq!(requests, []);
 }
+
+#[test]
+fn a_rekey_warns_while_the_profile_has_the_old_key() {
+    let world = secret_world(3);
+    new_key(&world, "new");
+    world.run(BACKUP).with(0);
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    for (key, warns) in [("a.pub", true), ("new.pub", false)] {
+        let profile = format!("[profile.default]\nencrypt_to = ['@{}']", world.at(key));
+        std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
+        let ended = world.run("backups rekey --from b --decrypt-with a.key --encrypt-to @new.pub");
+        assert_eq!(ended.with(0).stderr.contains("still encrypted"), warns);
+    }
+}
