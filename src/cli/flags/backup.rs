@@ -44,7 +44,7 @@ const LARGEST_PART: u64 = 256_000_000;
 
 /// Back up collections, one archive each
 ///
-/// An archive gets its name only when it is complete. If the run is interrupted, the same command with --resume continues
+/// An archive gets its name only when it is complete. If the job is interrupted, the same command with --resume continues
 /// where it stopped. The path of each finished archive is printed on standard output.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
