@@ -53,6 +53,17 @@ pub struct ScopeArgs {
     pub cluster_label: Option<String>,
 }
 
+/// How a deletion of archives is confirmed.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct DeletionFlags {
+    /// Print what would be deleted and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub force: bool,
+}
+
 /// `backups ls`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct BackupsLsArgs {
@@ -136,12 +147,8 @@ pub(crate) struct BackupsPruneArgs {
     /// Keep all archives with one of these tags
     #[arg(long = "keep-tag", value_name = "TAG")]
     pub keep_tags: Vec<String>,
-    /// Print what would be deleted and change nothing
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    pub force: bool,
+    #[command(flatten)]
+    pub deletion: DeletionFlags,
     /// Delete all archives of the named collections, also the last ones
     #[arg(long, requires = "collections", conflicts_with_all = [
         "keep_last", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "keep_within", "keep_tags",
@@ -168,12 +175,8 @@ pub(crate) struct BackupsRmArgs {
     /// Refuse an archive with one of these tags
     #[arg(long = "keep-tag", value_name = "TAG")]
     pub keep_tags: Vec<String>,
-    /// Print what would be deleted and change nothing
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    pub force: bool,
+    #[command(flatten)]
+    pub deletion: DeletionFlags,
 }
 
 /// Try out the last archives: restore, compare, search and delete them

@@ -359,10 +359,10 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
         policy: args.policy(),
     };
     let plan = planned(&session, &request, args.retire).await?;
-    if args.dry_run {
+    if args.deletion.dry_run {
         return show_fates(run, &plan);
     }
-    delete(run, &session, request, plan, args.force)
+    delete(run, &session, request, plan, args.deletion.force)
         .await
         .map(|_| Done::default())
 }
@@ -380,10 +380,10 @@ async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
     };
     let (own, asked, id) = (session.clone(), request.clone(), args.id.clone());
     let plan = apart(move || commands::plan_removal(&own, &asked, &id, Timestamp::now())).await?;
-    if args.dry_run {
+    if args.deletion.dry_run {
         return show_fates(run, &plan);
     }
-    let pruned = delete(run, &session, request, plan, args.force).await?;
+    let pruned = delete(run, &session, request, plan, args.deletion.force).await?;
     if pruned.deleted.is_empty() && pruned.by_others == 0 {
         return Err(Error::new(
             Kind::Failed,
@@ -418,9 +418,13 @@ async fn delete(
 
 async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     let mut session = run.looking_session()?;
-    session.is_dry_run = args.dry_run;
+    session.is_dry_run = args.deletion.dry_run;
     let (from, wanted) = (destination(&args.scope.from)?, args.accept_loss.clone());
-    let verb = if args.dry_run { "could" } else { "may" };
+    let verb = if args.deletion.dry_run {
+        "could"
+    } else {
+        "may"
+    };
     for file in apart(move || commands::accept_losses(&session, &from, &wanted)).await? {
         run.screen.event(&Event::Note(&format!(
             "later prunes {verb} delete `{file}`"
