@@ -3,6 +3,7 @@
 #   export RUN_ID=article-$(date +%F) CHECKPOINT=s3://my-bucket/checkpoints SHARES=8
 #   array=$(sbatch --parsable --array=0-7%2 partitions.sbatch col backup Article -o s3://my-bucket/weaviate --verify)
 #   sbatch --wait --dependency=afterany:$array partitions.sbatch jobs finish
+# If the nodes see a profile with backups, `col backup Article` takes the destination and the rest from there.
 # A task that reaches its time limit, loses the server or is killed continues in the queue, three times at most.
 #SBATCH --job-name=weaviate-partitions
 #SBATCH --cpus-per-task=2
