@@ -104,6 +104,7 @@ impl CopyOptions {
             force_schema: self.force_schema,
             skip_references: self.skip_references,
             retried_since: None,
+            activates_tenants: false,
             is_narrowed: !self.subset.properties.is_empty(),
         }
     }

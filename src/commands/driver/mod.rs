@@ -343,15 +343,25 @@ impl<'a> Driver<'a> {
             discard(earlier)?;
         }
         let new = NewJob {
-            driver: self,
-            work: operation.work(),
             taken_over: &taken_over,
             doubts,
             inactive_tenants,
+            ..self.new_job(operation.work())
         };
         let claimed = operation.begin(plan, new).await?;
         earlier.map_or(Ok(()), discard)?;
         Ok(claimed)
+    }
+
+    /// A job that inherits nothing.
+    pub fn new_job(&self, work: Work) -> NewJob<'_> {
+        NewJob {
+            driver: self,
+            work,
+            taken_over: &[],
+            doubts: None,
+            inactive_tenants: None,
+        }
     }
 
     fn record(&self, work: Work, folder: &JobFolder) -> Result<()> {

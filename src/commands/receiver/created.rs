@@ -165,7 +165,7 @@ pub(in crate::commands) async fn cancel_targets(
 }
 
 /// Deactivates the tenants that an interrupted job has left active, in the collections that are proven to be its targets.
-async fn deactivate_recorded(
+pub(super) async fn deactivate_recorded(
     session: &Session,
     client: &Client,
     folder: &JobFolder,

@@ -10,7 +10,7 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{Same, first_witnesses, look_at};
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::{lookup, obligations};
-use crate::commands::receiver::created::{Created, has_only_active_tenants};
+use crate::commands::receiver::created::{Created, deactivate_recorded, has_only_active_tenants};
 use crate::commands::receiver::properties::check_definition;
 use crate::commands::receiver::{Additions, Target};
 use crate::commands::session;
@@ -92,6 +92,8 @@ impl Target<'_> {
         let mut counts = Vec::new();
         if self.rules.merge {
             counts = self.counts(&made).await?;
+            // An earlier job may have left them active.
+            counts.retain(|it| !self.rules.activates_tenants || !self.inactive.has(&it.0));
             lookup::warn_of_slow_counts(self.session, &self.client);
             self.pin_automation(&made).await?;
         }
@@ -240,6 +242,9 @@ impl Target<'_> {
         if self.rules.merge {
             let (folder, client) = (&self.folder, &self.client);
             obligations::settle_if_same(self.session, folder, client, &self.guard).await?;
+            if self.rules.activates_tenants {
+                deactivate_recorded(self.session, client, folder, &folder.state()?).await?;
+            }
         }
         let there = policy.run("find the collection", || self.client.collection(&self.name));
         if !matches!(there.await?, Collection::Missing) {

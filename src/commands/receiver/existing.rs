@@ -120,7 +120,7 @@ impl Existing<'_> {
 
     /// Refuses inactive tenants: their objects can be neither compared nor written. Those that the job `own` has
     /// created are activated when they are needed.
-    async fn check_active(&self, own: Option<&JobId>) -> Result<()> {
+    pub async fn check_active(&self, own: Option<&JobId>) -> Result<()> {
         if self.filled.is_empty() {
             return Ok(());
         }
@@ -131,6 +131,7 @@ impl Existing<'_> {
         let own = own.transpose()?.unwrap_or_default().tenants;
         let blocks = |tenant: &&TenantState| {
             tenant.status != TenantStatus::Hot
+                && (tenant.status != TenantStatus::Cold || !self.rules.activates_tenants)
                 && self.filled.contains(&tenant.name)
                 && !own.contains(&Tenant::named(&tenant.name))
         };
@@ -166,8 +167,7 @@ impl Existing<'_> {
             return Ok(false);
         };
         let marks = Marks::read(&earlier.folder, &earlier.state, self.name)?;
-        let policy = self.session.context().policy;
-        match ask(&policy, self.client, self.name, &marks).await? {
+        match self.identify(&earlier.folder, &marks).await? {
             same if is_vouched_at_home(self.session, &earlier.state, self.client, &same) => {
                 Ok(true)
             }
@@ -175,6 +175,14 @@ impl Existing<'_> {
             // A different collection is refused later.
             Same::Yes(_) | Same::No(_) => Ok(true),
         }
+    }
+
+    async fn identify(&self, folder: &JobFolder, marks: &Marks) -> Result<Same> {
+        let policy = self.session.context().policy;
+        if self.rules.activates_tenants && !self.session.is_dry_run {
+            return ask_activating(&policy, self.client, self.name, marks, folder).await;
+        }
+        ask(&policy, self.client, self.name, marks).await
     }
 
     /// Like [`ask_activating`], for the target of a copy. The obligations of a copy to deactivate tenants concern its source,
@@ -248,7 +256,7 @@ impl Existing<'_> {
         } else if !is_restore && !self.rules.merge && marks.left.is_some() && !session.is_dry_run {
             self.identify_copy(folder, &marks).await?
         } else {
-            ask(&policy, client, name, &marks).await?
+            self.identify(folder, &marks).await?
         };
         let has_committed = match &same {
             // The objects of other shares are there, too. The count at the end shows that all have met one collection.

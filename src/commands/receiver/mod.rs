@@ -123,6 +123,8 @@ pub(super) struct Rules {
     pub words: Wording,
     /// Write to an existing collection.
     pub merge: bool,
+    /// Activate its inactive tenants while they are written, instead of refusing them.
+    pub activates_tenants: bool,
     /// What happens to existing objects that differ.
     pub on_conflict: ConflictPolicy,
     /// Accept a different definition, and add missing properties.

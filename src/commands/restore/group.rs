@@ -107,6 +107,7 @@ pub(super) async fn check_references(session: &Session, group: &[ArchivePlan]) -
         .map(|planned| (&planned.name, &planned.fitted.definition))
         .collect();
     for planned in group {
+        Box::pin(planned.check_referred_tenants(session, group)).await?;
         let definition = &planned.fitted.definition;
         let bad = bad_reference(session, &planned.client, definition, &others);
         let Some(bad) = bad.await? else { continue };

@@ -25,7 +25,7 @@ use crate::commands::restore::precheck::selection::{archived_tenants, is_offload
 use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::references::ReferenceSource;
-use crate::commands::restore::replace::SAVED_UNTIL;
+use crate::commands::restore::replace::OVERWRITE_UNTIL;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Shape;
@@ -139,11 +139,11 @@ impl Member<'_> {
             false => sink.beginning_with(facts.taken()?.expected),
         };
         let sink = self.target.resolving(sink, self.existing_objects(facts)?)?;
-        let saved_until = SAVED_UNTIL
+        let until = OVERWRITE_UNTIL
             .of_member(self.number)
             .of(&self.target.folder.state()?)?;
         Ok(sink
-            .sparing_updated_since(saved_until)
+            .sparing_updated_since(until)
             .listing_in(self.stored_keys()?))
     }
 
@@ -326,8 +326,11 @@ impl Member<'_> {
                 .tenants
                 .as_ref()
                 .is_none_or(|chosen| chosen.contains(&Tenant::named(&tenant.name)));
-            let status = status_of(&tenant.status)?;
+            let mut status = status_of(&tenant.status)?;
             if is_chosen && !is_offloaded(status) {
+                if self.target.inactive.has(&Tenant::named(&tenant.name)) {
+                    status = TenantStatus::Cold;
+                }
                 tenants.push(TenantState {
                     name: tenant.name.clone(),
                     status,

@@ -30,7 +30,7 @@ use std::sync::atomic::AtomicBool;
 
 use tokio::sync::OnceCell;
 
-use super::access::{Transfer, WithAccess};
+use super::access::WithAccess;
 use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
@@ -98,6 +98,7 @@ impl RestoreOptions {
                 Wording::RESTORE
             },
             merge: self.merge,
+            activates_tenants: self.replace,
             on_conflict: self.on_conflict,
             force_schema: self.force_schema,
             skip_references: self.skip_references,
@@ -283,7 +284,7 @@ pub(super) fn restore<'a>(
                 operation = RestoreOperation::open(session, server, requests)?;
             }
         }
-        operation.access = driver.access;
+        operation.driver = Some(driver);
         operation.adopt_waiting_job()?;
         if !driver.is_by_id {
             operation.check_no_other_archive()?;
@@ -316,7 +317,8 @@ pub(crate) struct RestoreOperation<'a> {
     requests: Vec<RestoreOptions>,
     group: Group,
     in_use: Option<ArchivesInUse>,
-    access: Option<&'a Transfer<'a>>,
+    /// `None` if the operation only looks, or is a part of a drill.
+    driver: Option<&'a Driver<'a>>,
     /// The collections whose archives have failed their check in this run.
     damaged: Vec<job::Member>,
     /// True if the run has failed after it has finished some collections.
@@ -344,7 +346,7 @@ impl<'a> RestoreOperation<'a> {
             session,
             requests,
             in_use: None,
-            access: None,
+            driver: None,
             damaged: Vec::new(),
             has_complete: false,
         })
@@ -403,8 +405,9 @@ impl<'a> RestoreOperation<'a> {
         if is_confirmed || earlier.is_some_and(Earlier::is_refused) {
             return Ok(());
         }
+        let new_job = || Some((self.driver?.new_job(self.work()), self.key().clone()));
         for planned in group.iter_mut().filter(|it| it.request.replace) {
-            let taken = Box::pin(planned.take_survey(self.session, earlier)).await;
+            let taken = Box::pin(planned.take_survey(self.session, earlier, new_job())).await;
             taken.map_err(|error| error.of_member(planned.member))?;
         }
         Ok(())
@@ -436,6 +439,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn recognise_source(&self, earlier: &mut Earlier) -> Result<()> {
+        replace::activation::put_back(self.session, &self.client, earlier).await?;
         indexes::put_back(self.session, &self.client, &earlier.folder).await
     }
 
@@ -603,7 +607,7 @@ impl Operation for RestoreOperation<'_> {
         let verb = verb(session, group, &claimed)?;
         let job = WithAccess {
             verb: &verb,
-            access: self.access,
+            access: self.driver.and_then(|it| it.access),
         };
         let error = match session.run_part(&job, claimed, &subject).await {
             Ok(None) => return Ok(Outcome::default()),

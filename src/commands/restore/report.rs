@@ -99,7 +99,7 @@ impl Member<'_> {
             (
                 conflicts.kept,
                 "overwritten",
-                "changed after the backup of --backup-to",
+                "changed after the comparison",
             ),
         ] {
             if count > 0 {

@@ -6,7 +6,7 @@ use serde_json::json;
 use support::program::schema::{check_line, schema};
 use support::program::{Moment, World, start};
 
-use super::{WRITE, assert_says, back_up, has_title, import, run_curl, with_tenants};
+use super::{WRITE, assert_says, back_up, has_title, import, with_tenants};
 
 const DELETE: (&str, &str) = ("DELETE", "/v1/batch/objects");
 const INCOMPATIBLE: Kind = Kind::Incompatible;
@@ -148,15 +148,17 @@ fn the_backup_before_it_undoes_it() {
 }
 
 #[test]
-fn what_the_backup_before_it_lacks_is_not_overwritten() {
-    let world = World::with(10);
-    let restore = back_up(&world, "") + " --replace --force --resume --backup-to before";
-    spoil(&world, "");
-    world.run_killed(&restore, 1, WRITE, Moment::Before);
-    import(&world, "", &[0], &json!({"title": "later"}));
-    assert_says(&world.run(&restore).with(3), "not overwritten: 1 object");
-    assert!(has_title(world.store(), 0, "later") && !has_title(world.store(), 3, "spoilt"));
-    assert_eq!(world.archives("before").len(), 1);
+fn what_is_written_after_the_question_is_not_overwritten() {
+    for flags in ["", "--backup-to before"] {
+        let world = World::with(10);
+        let restore = format!("{} --replace --force --resume {flags}", back_up(&world, ""));
+        spoil(&world, "");
+        world.run_killed(&restore, 1, WRITE, Moment::Before);
+        import(&world, "", &[0], &json!({"title": "later"}));
+        assert_says(&world.run(&restore).with(3), "not overwritten: 1 object");
+        assert!(has_title(world.store(), 0, "later") && !has_title(world.store(), 3, "spoilt"));
+        assert!(flags.is_empty() || world.archives("before").len() == 1);
+    }
 }
 
 #[test]
@@ -257,15 +259,4 @@ fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
     assert_says(&world.run(restore).with(8), &resume);
     world.run(&resume).with(0);
     assert!(!has_title(world.store(), 0, "spoilt"));
-}
-
-#[test]
-fn the_refusal_of_inactive_tenants_has_the_request_that_activates_them() {
-    let world = with_tenants();
-    let (expected, restore) = (dump(&world), back_up(&world, "") + " --replace --force");
-    spoil(&world, "a");
-    world.store().set_activity("Article", "a", Activity::Cold);
-    run_curl(&world, &world.run(&restore).with(7));
-    world.run(&restore).with(0);
-    assert!(dump(&world) == expected);
 }

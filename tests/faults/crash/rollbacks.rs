@@ -27,9 +27,9 @@ fn spoil(store: &Store) {
     store.fill(COLLECTION, 15, 4, 2);
 }
 
-async fn goes_back(has_tenants: bool, wanted: impl Fn(RestoreOptions) -> RestoreOptions) {
+async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) -> RestoreOptions) {
     let (sandbox, mut definition) = (empty_server().await, sample_definition(COLLECTION));
-    let store = sandbox.store();
+    let (store, has_tenants) = (sandbox.store(), tenants.is_some());
     definition["multiTenancyConfig"] =
         json!({"enabled": has_tenants, "autoTenantCreation": has_tenants});
     store.create(&definition).unwrap();
@@ -46,6 +46,12 @@ async fn goes_back(has_tenants: bool, wanted: impl Fn(RestoreOptions) -> Restore
         .archive
         .unwrap();
     spoil(store);
+    if let Some(activity) = tenants {
+        for tenant in ["a", "b"] {
+            store.set_activity(COLLECTION, tenant, activity);
+        }
+    }
+    let states = store.tenants(COLLECTION);
     let (spoilt, options) = (store.dump(COLLECTION), wanted(RestoreOptions::new(archive)));
     let keeps_old = !options.replace;
     let check = |store: &Store, moment: &str| {
@@ -57,6 +63,7 @@ async fn goes_back(has_tenants: bool, wanted: impl Fn(RestoreOptions) -> Restore
             has_tenants,
             "{moment}"
         );
+        assert_eq!(store.tenants(COLLECTION), states, "{moment}");
         support::assert_findable(store, name, moment);
     };
     let scene = Scene::new(Deed::Rollback(Box::new(options)), StoreKind::File, 2);
@@ -89,15 +96,15 @@ async fn goes_back(has_tenants: bool, wanted: impl Fn(RestoreOptions) -> Restore
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replacement_comes_to_the_same_end() {
-    for has_tenants in [false, true] {
-        goes_back(has_tenants, |it| it.replace(true)).await;
+    for tenants in [None, Some(Activity::Hot), Some(Activity::Cold)] {
+        goes_back(tenants, |it| it.replace(true)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_switch_comes_to_the_same_end() {
-    for has_tenants in [false, true] {
-        goes_back(has_tenants, |it| {
+    for tenants in [None, Some(Activity::Hot)] {
+        goes_back(tenants, |it| {
             it.name(CollectionName::parse("Back").unwrap())
                 .switch_alias(ALIAS.to_owned())
         })

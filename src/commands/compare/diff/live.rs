@@ -206,21 +206,30 @@ pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Res
     Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
 }
 
-/// Compares everything, and records in `surplus` the objects that the archive lacks.
+/// Compares everything, and records in `surplus` the objects that the archive lacks. Also returns the last update time of
+/// the objects that differ.
 pub(crate) async fn find_surplus(
     session: &Session,
     part: RestoredPart<'_>,
     surplus: Option<&Versions>,
-) -> Result<Comparison> {
+    to_activate: Option<TenantsToActivate>,
+) -> Result<(Comparison, i64)> {
     let judge = Replaced {
+        last_update: Mutex::new(0),
         surplus: surplus.map(|file| Mutex::new(Surplus::into_file(file))),
     };
-    let found = compare_restored(session, part, &judge, None).await?;
+    let found = compare_restored(session, part, &judge, to_activate).await?;
     judge.surplus.iter().try_for_each(|it| it.lock().finish())?;
-    Ok(found)
+    let last_update = if found.counts.unreadable == 0 {
+        *judge.last_update.lock()
+    } else {
+        i64::MAX
+    };
+    Ok((found, last_update))
 }
 
 struct Replaced<'a> {
+    last_update: Mutex<i64>,
     surplus: Option<Mutex<Surplus<'a>>>,
 }
 
@@ -234,6 +243,10 @@ impl Judge for Replaced<'_> {
     fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         if let (Change::Extra, Some(times), Some(surplus)) = (change, times, &self.surplus) {
             surplus.lock().add(key, times.updated);
+        }
+        if let (Change::Different, Some(times)) = (change, times) {
+            let mut last = self.last_update.lock();
+            *last = times.updated.max(*last);
         }
         Judgement::Differs
     }

@@ -37,19 +37,24 @@ pub(in crate::commands::restore) async fn delete_surplus(
     };
     let (mut all, mut some) = (surplus.between(None, None), BTreeMap::new());
     let mut next = all.next().await?;
-    if next.is_some() {
+    if let Some((first, _)) = &next {
         let doing = "delete the objects that the archive lacks";
         target.session.reporter.event(&Event::Stage { doing });
         target.guard.check().await?;
-        target.confirm_grpc().await?;
+        let tenant = [first.tenant.clone()];
+        target.with_active(&tenant, target.confirm_grpc()).await?;
+        // Only tenants that stay active may give witnesses.
+        target.inactive_tenants().await?;
         deletion.keep_identity(&surplus).await?;
     }
     while let Some((key, version)) = next {
         next = all.next().await?;
         let is_last = next.as_ref().is_none_or(|it| it.0.tenant != key.tenant);
+        let tenant = [key.tenant.clone()];
         some.insert(key, version);
         if is_last || some.len() == IN_MEMORY {
-            deletion.delete_unchanged(std::mem::take(&mut some)).await?;
+            let delete = Box::pin(deletion.delete_unchanged(std::mem::take(&mut some)));
+            target.with_active(&tenant, delete).await?;
         }
     }
     Ok(deletion.done)

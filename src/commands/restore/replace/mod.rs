@@ -4,6 +4,7 @@
 //! has, with their update times. The `start` of the job stores that list. The `deletion` takes only objects that are in
 //! the list and still have these times, so no clock decides, and a damaged list deletes less.
 
+pub(super) mod activation;
 pub(super) mod deletion;
 pub(super) mod start;
 pub(super) mod survey;
@@ -13,8 +14,8 @@ use std::path::PathBuf;
 use crate::job::Member;
 use crate::journal::{JobFolder, Note};
 
-/// With `--backup-to`: objects that were updated later are not in that archive, and are not overwritten.
-pub(super) const SAVED_UNTIL: Note<i64> = Note::named("last update archived");
+/// Objects that were updated later are not overwritten: the question has not counted them, or `--backup-to` lacks them.
+pub(super) const OVERWRITE_UNTIL: Note<i64> = Note::named("last update archived");
 
 fn surplus_path(folder: &JobFolder, member: Member) -> PathBuf {
     folder.path().join(format!("surplus-{member}"))

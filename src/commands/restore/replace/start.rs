@@ -1,20 +1,24 @@
 //! Between the question and the job: makes the backup of `--backup-to`, and hands the survey over to the job.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::commands::backup::safety::SafetyBackup;
 use crate::commands::driver::Driver;
-use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::identity::{Marks, Same, Witness, ask, spread_witnesses};
+use crate::commands::live::identity::{Marks, Same, ask};
+use crate::commands::live::obligations::definition::active;
+use crate::commands::live::source::Inactive;
+use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
-use crate::commands::restore::replace::survey::Survey;
-use crate::commands::restore::replace::{SAVED_UNTIL, surplus_path};
+use crate::commands::restore::replace::survey::{Survey, find_witnesses};
+use crate::commands::restore::replace::{OVERWRITE_UNTIL, surplus_path};
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
 use crate::journal::{JobFolder, State};
+use crate::model::Tenant;
 use crate::weaviate::Collection;
 
 /// What a new job must know about a collection that it replaces.
@@ -23,7 +27,9 @@ pub(in crate::commands::restore) struct Start<'a> {
     survey: &'a Survey,
     live: Handle,
     marks: Marks,
-    saved_until: Option<i64>,
+    overwrite_until: i64,
+    /// The replaced tenants that are inactive after the question.
+    inactive: BTreeSet<Tenant>,
 }
 
 impl<'a> Start<'a> {
@@ -42,16 +48,32 @@ impl<'a> Start<'a> {
             survey,
             live: Handle::new(driver.session, &planned.client, &planned.name, found),
             marks: Marks::of_shards(survey.shards.clone()),
-            saved_until: None,
+            overwrite_until: survey.seen_until,
+            inactive: BTreeSet::new(),
         };
         start.marks.of = Marks::key(job, &planned.name);
         if let Some(destination) = &planned.request.backup_to
             && !survey.replaced.is_empty()
         {
-            start.saved_until = Some(start.back_up(driver, server, destination).await?);
+            let saved_until = start.back_up(driver, server, destination).await?;
+            start.overwrite_until = saved_until.min(survey.seen_until);
         }
-        start.identify().await?;
+        let active = start.active().await?;
+        start.inactive = &BTreeSet::from_iter(survey.replaced.clone()) - &active;
+        start.identify(&Vec::from_iter(active)).await?;
         Ok(Some(start))
+    }
+
+    /// All tenants that are active now.
+    async fn active(&self) -> Result<BTreeSet<Tenant>> {
+        let live = &self.live;
+        if !live.definition.has_tenants()? {
+            return Ok([Tenant::NONE].into());
+        }
+        let list = || live.client.tenants(&live.name);
+        Ok(BTreeSet::from_iter(active(
+            &live.policy.run("list tenants", list).await?,
+        )))
     }
 
     /// Returns the time up to which the archive has every update.
@@ -65,21 +87,23 @@ impl<'a> Start<'a> {
         let named = tenants.iter().filter(|_| self.survey.has_other_tenants);
         let wanted = BackupOptions {
             tenants: named.map(ToString::to_string).collect(),
+            inactive: Inactive::Activate,
             encrypt_to: request.encrypt_to.clone(),
             is_append_only: request.is_append_only,
             ..BackupOptions::new(live.name.clone(), destination)
         };
         let mut saved = SafetyBackup::make(driver, server, &live.client, wanted, "restore").await?;
         if saved.unarchived > 0 {
-            let source = live.source(Fields::ListedKeys, tenants.clone());
+            // A backup leaves a tenant active that others have written to.
+            let active = &self.active().await? & &BTreeSet::from_iter(tenants.clone());
+            let source = live.source(Fields::ListedKeys, active);
             saved.exclude_changes(driver.session, &source).await?;
         }
         saved.announce(driver.session);
         Ok(saved.last_update)
     }
 
-    /// One batch may overwrite all first objects of a tenant, so the witnesses include some that no batch has.
-    async fn identify(&mut self) -> Result<()> {
+    async fn identify(&mut self, active: &[Tenant]) -> Result<()> {
         let Handle {
             policy,
             client,
@@ -96,17 +120,10 @@ impl<'a> Start<'a> {
         if !self.marks.need_witnesses() {
             return Ok(());
         }
+        let surplus = self.survey.surplus.as_ref();
         self.marks
-            .add(spread_witnesses(&self.live, &self.survey.active).await?);
-        if let Some(surplus) = &self.survey.surplus
-            && let Some((key, _)) = surplus.between(None, None).next().await?
-        {
-            let created = policy
-                .run("find an object", || client.created(name, &key))
-                .await?;
-            self.marks
-                .add(created.map(|created| Witness { key, created }));
-        }
+            .add(find_witnesses(&self.live, active, surplus).await?);
+        self.marks.add(self.survey.witnesses.clone());
         Ok(())
     }
 
@@ -114,13 +131,18 @@ impl<'a> Start<'a> {
         if let Some(surplus) = &self.survey.surplus {
             surplus.copy_to(&surplus_path(folder, self.planned.member))?;
         }
+        if !self.inactive.is_empty() {
+            let mut record = TenantRecord::read(folder, &self.live.name)?;
+            record.tenants.extend(self.inactive.iter().cloned());
+            record.save(folder, &self.live.name)?;
+        }
         // This syncs the folder, and so the name of the list.
         self.marks.save(folder)
     }
 
     pub fn note(&self, state: &mut State) {
-        if let Some(time) = &self.saved_until {
-            SAVED_UNTIL.of_member(self.planned.member).set(state, time);
-        }
+        OVERWRITE_UNTIL
+            .of_member(self.planned.member)
+            .set(state, &self.overwrite_until);
     }
 }

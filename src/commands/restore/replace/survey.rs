@@ -5,33 +5,45 @@ use std::sync::Arc;
 
 use crate::archive::{Assurance, Selection};
 use crate::commands::compare::diff::{self, RestoredPart};
+use crate::commands::driver::NewJob;
 use crate::commands::earlier::Earlier;
+use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
+use crate::commands::live::handle::Handle;
+use crate::commands::live::identity::{Witness, spread_witnesses};
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition::active;
+use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::tenants::activation::{TenantsToActivate, WINDOW};
 use crate::commands::receiver::{Additions, Caution, check_merge};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::commands::restore::replace::activation::Activation;
 use crate::commands::session::Session;
 use crate::count::{grouped, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
+use crate::job::Identity;
 use crate::model::{CollectionName, Definition, Tenant};
-use crate::weaviate::Collection;
+use crate::weaviate::{Collection, TenantStatus};
 
 /// How an existing collection differs from the archive.
 pub(in crate::commands::restore) struct Survey {
     different: u64,
     missing: u64,
     pub extra: u64,
+    /// The comparison has not seen later updates; Unix milliseconds by the server's clock.
+    pub seen_until: i64,
     /// `None` in a dry run.
     pub surplus: Option<Versions>,
     /// What identifies the collection that was compared.
     pub shards: Vec<String>,
-    /// All active tenants of the collection.
-    pub active: Vec<Tenant>,
-    /// Those of them that are replaced.
+    /// Objects in inactive tenants that identify it.
+    pub witnesses: Vec<Witness>,
+    /// The existing tenants that are replaced.
     pub replaced: Vec<Tenant>,
+    /// Those of them that were inactive.
+    inactive: Vec<Tenant>,
     pub has_other_tenants: bool,
 }
 
@@ -46,6 +58,25 @@ impl Survey {
         );
         plan.number("objects to delete", self.extra);
     }
+}
+
+/// Witnesses in these active tenants. One batch may overwrite all first objects of a tenant, so they include one that no
+/// batch has.
+pub(super) async fn find_witnesses(
+    live: &Handle,
+    tenants: &[Tenant],
+    surplus: Option<&Versions>,
+) -> Result<Vec<Witness>> {
+    let mut found = spread_witnesses(live, tenants).await?;
+    if let Some(surplus) = surplus
+        && let Some((key, _)) = surplus.between(None, None).next().await?
+        && tenants.contains(&key.tenant)
+    {
+        let find = || live.client.created(&live.name, &key);
+        let created = live.policy.run("find an object", find).await?;
+        found.extend(created.map(|created| Witness { key, created }));
+    }
+    Ok(found)
 }
 
 /// Keeps the plan of the comparison from being shown as that of the command.
@@ -65,6 +96,7 @@ impl ArchivePlan {
         &mut self,
         session: &Session,
         earlier: Option<&Earlier>,
+        new_job: Option<(NewJob<'_>, Identity)>,
     ) -> Result<()> {
         let tenants = archived_tenants(&self.archive, &self.selection)?;
         if tenants.is_empty() && !self.request.tenants.is_empty() {
@@ -103,18 +135,47 @@ impl ArchivePlan {
                 .await?;
         }
         let (mut hot, mut others) = (vec![Tenant::NONE], Vec::new());
+        let mut inactive = Vec::new();
         if found.has_tenants()? {
             others = policy.run("list tenants", || client.tenants(&name)).await?;
             hot = active(&others);
+            let cold = others.iter().filter(|it| it.status == TenantStatus::Cold);
+            inactive.extend(cold.map(|it| Tenant::named(&it.name)));
+            inactive.retain(|it| tenants.contains(it));
             others.retain(|it| !tenants.contains(&Tenant::named(&it.name)));
             selection.tenants = Some(tenants.clone());
         }
         let surplus = (!session.is_dry_run)
             .then(|| Versions::temporary(&session.state))
             .transpose()?;
-        let counts = self
-            .compare_with_target(session, selection, surplus.as_ref())
-            .await?;
+        let step = (!inactive.is_empty()).then_some(Step::ActivateTenants);
+        permissions::check(session, &client, name.as_str(), &[step]).await?;
+        let ((counts, seen_until), witnesses) =
+            match new_job.filter(|_| step.is_some() && !session.is_dry_run) {
+                None => (
+                    self.compare_with_target(session, selection, surplus.as_ref(), None)
+                        .await?,
+                    Vec::new(),
+                ),
+                Some(new) => {
+                    let live = Handle::new(session, &client, &name, &found);
+                    let mut activation =
+                        Activation::prepare(&live, &inactive, &hot, earlier, new).await?;
+                    let compared = Box::pin(async {
+                        let (first, surplus) =
+                            (&inactive[..inactive.len().min(WINDOW)], surplus.as_ref());
+                        let others = Some(activation.start(first).await?);
+                        let seen = self
+                            .compare_with_target(session, selection, surplus, others)
+                            .await?;
+                        Ok::<_, Error>((seen, find_witnesses(&live, first, surplus).await?))
+                    })
+                    .await;
+                    activation.end().await?;
+                    compared?
+                }
+            };
+        self.name_inactive(&inactive, session.is_dry_run);
         self.add_cautions(
             &found,
             &Vec::from_iter(others.iter().map(|it| it.name.as_str())),
@@ -123,25 +184,32 @@ impl ArchivePlan {
             different: counts.different + counts.unreadable,
             missing: counts.missing,
             extra: counts.extra,
+            seen_until,
             surplus,
             shards,
             replaced: hot
                 .iter()
+                .chain(&inactive)
                 .filter(|it| tenants.contains(it))
                 .cloned()
                 .collect(),
-            active: hot,
+            inactive,
+            witnesses,
             has_other_tenants: !others.is_empty(),
         });
         Ok(())
     }
 
+    /// Also returns [`Survey::seen_until`].
     async fn compare_with_target(
         &self,
         session: &Session,
         selection: Selection,
         surplus: Option<&Versions>,
-    ) -> Result<diff::Counts> {
+        to_activate: Option<TenantsToActivate>,
+    ) -> Result<(diff::Counts, i64)> {
+        let (policy, ask) = (session.context().policy, || self.client.server_time());
+        let began = policy.run("read the server's time", ask).await?;
         let comparing = Session {
             reporter: Arc::new(WithoutPlan(session.reporter.clone())),
             ..session.clone()
@@ -159,9 +227,10 @@ impl ArchivePlan {
         };
         let found = session
             .stop
-            .cuts_short(diff::find_surplus(&comparing, part, surplus))
+            .cuts_short(diff::find_surplus(&comparing, part, surplus, to_activate))
             .await;
-        Ok(found.map_err(diff::of_target)?.counts)
+        let (found, last_update) = found.map_err(diff::of_target)?;
+        Ok((found.counts, last_update.max(began.unwrap_or(0))))
     }
 
     /// After a switch, the archived name is no longer that of the collection which applications use.
@@ -189,6 +258,61 @@ impl ArchivePlan {
             }
         }
         Ok(())
+    }
+
+    /// The server accepts a reference only while the tenant is active at both of its ends, and a job activates tenants only
+    /// in its own collections.
+    pub(in crate::commands::restore) async fn check_referred_tenants(
+        &self,
+        session: &Session,
+        group: &[ArchivePlan],
+    ) -> Result<()> {
+        let Some(survey) = self.survey.as_ref().filter(|it| !it.inactive.is_empty()) else {
+            return Ok(());
+        };
+        let (policy, references) = (
+            session.context().policy,
+            self.wanted.definition.references()?,
+        );
+        let referred = BTreeSet::from_iter(references.iter().flat_map(|it| it.targets()));
+        for name in referred {
+            let find = || self.client.collection(name);
+            if group.iter().all(|it| it.name != *name)
+                && let Collection::Found(found) = policy.run("find the collection", find).await?
+                && found.has_tenants()?
+            {
+                let mut other = self.existing(session);
+                (other.name, other.rules.activates_tenants) = (name, false);
+                other.filled = survey.inactive.iter().map(Tenant::to_string).collect();
+                let context = format!(
+                    "`{}` refers to `{name}`, which is not restored with it",
+                    self.name
+                );
+                other
+                    .check_active(None)
+                    .await
+                    .map_err(|error| error.within(context))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn name_inactive(&mut self, tenants: &[Tenant], is_dry_run: bool) {
+        if tenants.is_empty() {
+            return;
+        }
+        let names = some_of(&Vec::from_iter(tenants.iter().map(Tenant::as_str)));
+        let text = if is_dry_run {
+            format!(
+                "a dry run cannot read inactive tenants, so they are not in these numbers: {names}"
+            )
+        } else {
+            format!("inactive tenants are activated, and deactivated afterwards: {names}")
+        };
+        self.cautions.push(Caution {
+            topic: "activation",
+            text,
+        });
     }
 
     fn add_cautions(&mut self, found: &Definition, other_tenants: &[&str]) -> Result<()> {

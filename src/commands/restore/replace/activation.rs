@@ -1,0 +1,109 @@
+//! Activates inactive tenants for the comparison, which comes before the question and so before the job.
+//!
+//! A *provisional* job records them meanwhile, and is deleted once they are inactive again. After a crash it is never
+//! continued, because nobody has confirmed it: the next attempt deactivates its tenants and starts over.
+
+use std::sync::Arc;
+
+use crate::commands::driver::{NewJob, sole};
+use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::handle::Handle;
+use crate::commands::live::identity::{Guard, Marks, spread_witnesses};
+use crate::commands::live::obligations;
+use crate::commands::live::tenants::activation::TenantsToActivate;
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::job::Identity;
+use crate::journal::{Flag, JobFolder, State};
+use crate::model::Tenant;
+use crate::weaviate::Client;
+
+const PROVISIONAL: Flag = Flag::named("provisional");
+
+/// The inactive tenants of one comparison.
+pub(super) struct Activation<'a> {
+    live: &'a Handle,
+    tenants: &'a [Tenant],
+    folder: Arc<JobFolder>,
+    /// `None` in the folder of an earlier job, which keeps its own.
+    marks: Option<Marks>,
+}
+
+impl<'a> Activation<'a> {
+    /// Changes nothing on the server.
+    pub async fn prepare(
+        live: &'a Handle,
+        tenants: &'a [Tenant],
+        active: &[Tenant],
+        earlier: Option<&Earlier>,
+        (new, job): (NewJob<'_>, Identity),
+    ) -> Result<Self> {
+        let (folder, marks) = if let Some(earlier) = earlier {
+            (earlier.folder.clone(), None)
+        } else {
+            let mut marks = Marks::of_shards(Vec::new());
+            marks.of = Marks::key(&job, &live.name);
+            marks.add(spread_witnesses(live, active).await?);
+            let note = |state: &mut State| {
+                PROVISIONAL.set(state);
+                state.address = Some(live.client.address().to_owned());
+            };
+            let claimed = new.create(job, |folder| marks.save(folder), note)?;
+            (claimed.folder, Some(marks))
+        };
+        Ok(Activation {
+            live,
+            tenants,
+            folder,
+            marks,
+        })
+    }
+
+    /// Activates the `first` tenants until the end: they may be all that identifies the collection.
+    pub async fn start(&mut self, first: &[Tenant]) -> Result<TenantsToActivate> {
+        let (live, names) = (self.live, names(first));
+        let activate = || obligations::activate(&self.folder, &live.client, &live.name, &names);
+        live.policy.run("activate tenants", activate).await?;
+        if let Some(marks) = &mut self.marks {
+            marks.add(spread_witnesses(live, first).await?);
+            marks.save(&self.folder)?;
+        }
+        Ok(TenantsToActivate {
+            tenants: self.tenants.iter().cloned().collect(),
+            folder: self.folder.clone(),
+        })
+    }
+
+    /// Deactivates the tenants, however the comparison has ended.
+    pub async fn end(self) -> Result<()> {
+        let (live, names) = (self.live, names(self.tenants));
+        let undo = || obligations::deactivate_own(&self.folder, &live.client, &live.name, &names);
+        live.policy.run("deactivate tenants", undo).await?;
+        if self.marks.is_some() {
+            sole(self.folder)?.remove()?;
+        }
+        Ok(())
+    }
+}
+
+fn names(tenants: &[Tenant]) -> Vec<String> {
+    tenants.iter().map(Tenant::to_string).collect()
+}
+
+/// Undoes the earlier job if it is a provisional one.
+pub(in crate::commands::restore) async fn put_back(
+    session: &Session,
+    client: &Arc<Client>,
+    earlier: &mut Earlier,
+) -> Result<()> {
+    if !PROVISIONAL.is_in(&earlier.state) {
+        return Ok(());
+    }
+    earlier.fate = Fate::Replaced(None);
+    let folder = &earlier.folder;
+    for name in obligations::changed_collections(&folder.obligations()?)? {
+        let guard = Guard::new(client.clone(), name, folder.clone(), &earlier.state)?;
+        obligations::settle_if_same(session, folder, client, &guard).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! `--replace` activates inactive tenants for a while, and leaves them inactive however it ends.
+
+use elysiactl::sandbox::{Activity, Dumped};
+use serde_json::json;
+use support::program::{Moment, World};
+
+use super::{WRITE, assert_says, back_up, import, with_tenants};
+
+const SET_TENANTS: (&str, &str) = ("PUT", "/v1/schema/Article/tenants");
+
+/// Spoils and deactivates these tenants. Returns the command that puts them back, and the archived objects.
+fn spoil(world: &World, tenants: &[&str]) -> (String, Vec<Dumped>) {
+    let before = (
+        back_up(world, "") + " --replace",
+        world.store().dump("Article"),
+    );
+    import(world, "a", &[0], &json!({"title": "spoilt"}));
+    for tenant in tenants {
+        import(world, tenant, &[100], &json!({"title": "spoilt"}));
+        world
+            .store()
+            .set_activity("Article", tenant, Activity::Cold);
+    }
+    before
+}
+
+#[test]
+fn inactive_tenants_are_counted_saved_and_put_back() {
+    let (world, tenants) = (
+        with_tenants(),
+        Vec::from_iter("a b c d e f g h i j".split(' ')),
+    );
+    for tenant in &tenants[3..] {
+        world.store().add_tenant("Article", tenant, Activity::Hot);
+    }
+    let (restore, expected) = spoil(&world, &tenants);
+    let (states, writes) = (world.store().tenants("Article"), world.writes());
+    assert_says(
+        &world.run(&format!("{restore} --dry-run")).with(0),
+        "are not in these numbers",
+    );
+    assert_eq!(world.writes(), writes);
+
+    assert_says(
+        &world.run(&restore).with(15),
+        "objects to write 1 (1 changed, 0 missing) objects to delete 10",
+    );
+    assert_eq!(world.store().tenants("Article"), states);
+    assert_eq!(world.unfinished(), None);
+
+    world
+        .run(&format!("{restore} --force --verify --backup-to before"))
+        .with(0);
+    assert!(world.store().dump("Article") == expected);
+    assert_eq!(world.store().tenants("Article"), states);
+}
+
+#[test]
+fn after_a_kill_every_way_on_deactivates_the_tenant() {
+    for request in [SET_TENANTS, WRITE] {
+        for way in ["jobs resume ID", "jobs cancel ID --force", "SAME --restart"] {
+            let world = with_tenants();
+            let (restore, expected) = spoil(&world, &["a"]);
+            let (restore, states) = (
+                restore + " --tenant a --force",
+                world.store().tenants("Article"),
+            );
+            world.run_killed(&restore, 1, request, Moment::After);
+            assert_ne!(world.store().tenants("Article"), states);
+            let line = way.replace("ID", &world.unfinished().unwrap());
+            world.run(&line.replace("SAME", &restore)).with(0);
+            assert_eq!(
+                world.store().tenants("Article"),
+                states,
+                "{request:?} {way}"
+            );
+            assert_eq!(
+                world.store().dump("Article") != expected,
+                way.contains("cancel")
+            );
+            assert_eq!(world.unfinished(), None);
+        }
+    }
+}
+
+#[test]
+fn a_kill_before_the_question_confirms_nothing() {
+    let world = with_tenants();
+    let (restore, _) = spoil(&world, &["a"]);
+    let spoilt = world.store().dump("Article");
+    world.run_killed(&restore, 1, SET_TENANTS, Moment::After);
+    world
+        .run(&format!("jobs resume {}", world.unfinished().unwrap()))
+        .with(15);
+    assert!(world.store().dump("Article") == spoilt);
+    assert_eq!(world.store().tenants("Article")["a"], Activity::Cold);
+}
+
+#[test]
+fn the_tenant_must_be_active_in_a_collection_that_is_only_referred_to() {
+    let world = with_tenants();
+    let author = json!({"class": "Author", "multiTenancyConfig": {"enabled": true}});
+    world.store().create(&author).unwrap();
+    world.store().add_tenant("Author", "a", Activity::Cold);
+    let property = r#"{"name": "writer", "dataType": ["Author"]}"#;
+    support::post(
+        world.sandbox.addr(),
+        "/v1/schema/Article/properties",
+        property,
+    );
+    let restore = spoil(&world, &["a"]).0 + " --force";
+    super::run_curl(&world, &world.run(&restore).with(7));
+    world.run(&restore).with(0);
+}
