@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -141,20 +141,33 @@ impl Client {
 
     /// A node asks the others for the shard of each inactive tenant, and gives up after 7 seconds for each of them (1.40).
     /// So if the list is late, only the active tenants are asked for, one by one.
+    /// With 1.39 the list then fails, and those requests wait for it.
     async fn listed_shards(&self, name: &CollectionName) -> Result<Vec<Listed>> {
-        let of_tenants = async {
-            if !self.lists_shards_late.load(Ordering::Relaxed) {
-                tokio::time::sleep(LATE).await;
-            }
-            self.shards_of_tenants(name).await
+        let of_tenants = || {
+            Box::pin(async move {
+                let listed = self.shards_of_tenants(name).await.ok()??;
+                self.lists_shards_late.store(true, Ordering::Relaxed);
+                Some(listed)
+            })
         };
-        tokio::select! {
+        if self.lists_shards_late.load(Ordering::Relaxed)
+            && let Some(listed) = of_tenants().await
+        {
+            return Ok(listed);
+        }
+        let began = Instant::now();
+        let if_late = async {
+            tokio::time::sleep(LATE).await;
+            of_tenants().await
+        };
+        let all = tokio::select! {
             biased;
             all = self.list_shards(format!("schema/{name}/shards")) => all,
-            Ok(Some(listed)) = Box::pin(of_tenants) => {
-                self.lists_shards_late.store(true, Ordering::Relaxed);
-                Ok(listed)
-            }
+            Some(listed) = if_late => Ok(listed),
+        };
+        match all {
+            Err(error) if began.elapsed() >= LATE => of_tenants().await.ok_or(error),
+            all => all,
         }
     }
 

@@ -176,4 +176,13 @@ async fn a_late_list_of_shards_is_replaced_by_one_for_each_active_tenant() {
         ("c", ShardStatus::ReadOnly),
     ];
     assert_eq!(found, expected);
+
+    // From now on it asks only for the two active tenants.
+    let asked = fixture.fault(
+        ("GET", &list),
+        When::Always,
+        Fault::Stall(Some(std::time::Duration::from_millis(1))),
+    );
+    assert_eq!(client.shard_states(&name).await.unwrap(), shards);
+    assert_eq!(fixture.struck(asked), 2);
 }
