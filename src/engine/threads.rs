@@ -44,7 +44,7 @@ fn check_room(
         let _ = thread.join();
     }
     outcome
-        .doing(|| format!("cannot start the {count} threads that a run needs"))
+        .doing(|| format!("cannot start the {count} threads that a job needs"))
         .map_err(|error| {
             error.with_hint(
                 "raise the limit on processes and threads (`ulimit -u`, or the limit of the container)",

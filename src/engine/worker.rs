@@ -304,7 +304,7 @@ async fn repeat<S: Source, K: Sink>(
             Kind::Mismatch,
             "objects of the interrupted batch no longer exist in the source",
         )
-        .with_hint("the source was changed between the runs; start over with --restart"));
+        .with_hint("the source was changed between the attempts; start over with --restart"));
     }
     let applied = apply(shared, lane, &mut batch, gathered).await?;
     applied.durable().await

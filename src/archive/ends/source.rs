@@ -228,7 +228,7 @@ impl Source for ArchiveSource {
                 Kind::Mismatch,
                 "the archive was replaced after the start of the job",
             )
-            .with_hint("restore the archive of the first run"));
+            .with_hint("restore the archive of the first attempt"));
         }
         Ok(Page {
             keys: all,

@@ -22,7 +22,7 @@ impl Unit {
         let count = units.objects(index).ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
-                format!("the archive has no block {index}"),
+                format!("the archive has no frame {index}"),
             )
         })?;
         let (ordinal, mut reader) = (ordinal.min(count), units.read(index)?);
