@@ -26,6 +26,7 @@ pub use digest::{Both, Digester, Shape};
 pub use line::{Framing, LineWriter, Vectors};
 pub use object_diff::{ContentCollector, ObjectContent, Part};
 pub(crate) use packed_keys::PackedKeys;
+pub(crate) use read::PlainLines;
 pub use read::{LineSplitter, Lines, MAX_LINE, Record};
 pub use scan::Scanner;
 pub(crate) use scan::unreadable_text;

@@ -8,6 +8,7 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 
 use serde::Deserialize;
 use serde::de::{Deserializer as _, MapAccess, Visitor};
@@ -55,7 +56,9 @@ impl Record {
         let members: Members<'_> =
             serde_json::from_str(line).map_err(|cause| not_an_object(&cause))?;
         let id = members.id.ok_or_else(|| damaged("an object has no `id`"))?;
-        let within = |part: Option<&RawValue>| part.map(|part| place(line, part.get(), at));
+        let within = |part: Option<&RawValue>| {
+            part.map(|part| place(line.as_bytes(), part.get().as_bytes(), at))
+        };
         Ok(Record {
             key: Key {
                 tenant: tenant(members.tenant.as_deref(), last_tenant),
@@ -86,7 +89,7 @@ fn tenant(name: Option<&str>, last: &Tenant) -> Tenant {
 }
 
 /// The position of `part`, which is borrowed from `whole`, if `whole` starts at `at`.
-fn place(whole: &str, part: &str, at: usize) -> Range<usize> {
+fn place(whole: &[u8], part: &[u8], at: usize) -> Range<usize> {
     let start = at + (part.as_ptr() as usize - whole.as_ptr() as usize);
     start..start + part.len()
 }
@@ -95,6 +98,8 @@ fn place(whole: &str, part: &str, at: usize) -> Range<usize> {
 #[derive(Default)]
 pub struct Lines {
     text: String,
+    /// If set, the objects are in this range of the text of other lines.
+    borrowed: Option<(Arc<Lines>, Range<usize>)>,
     records: Vec<Record>,
     home: Buffers,
 }
@@ -112,6 +117,7 @@ impl Lines {
         const LARGEST: usize = 7 << 20;
         Lines {
             text: buffers.take_text(bytes.min(LARGEST)),
+            borrowed: None,
             records: Vec::new(),
             home: buffers.clone(),
         }
@@ -119,15 +125,26 @@ impl Lines {
 
     /// Adds an object, given as JSON text.
     pub fn push(&mut self, object: &str) -> Result<()> {
+        self.record(object, self.text.len())?;
+        self.text.push_str(object);
+        Ok(())
+    }
+
+    fn record(&mut self, object: &str, at: usize) -> Result<()> {
         let last = self
             .records
             .last()
             .map(|last| last.key.tenant.clone())
             .unwrap_or_default();
-        let record = Record::parse(object, self.text.len(), &last)?;
-        self.text.push_str(object);
-        self.records.push(record);
+        self.records.push(Record::parse(object, at, &last)?);
         Ok(())
+    }
+
+    fn text(&self) -> &str {
+        match &self.borrowed {
+            Some((owner, range)) => &owner.text[range.clone()],
+            None => &self.text,
+        }
     }
 
     /// The number of objects.
@@ -142,7 +159,7 @@ impl Lines {
 
     /// The memory in use, in bytes.
     pub fn bytes(&self) -> usize {
-        self.text.len() + self.records.len() * size_of::<Record>()
+        self.text().len() + self.records.len() * size_of::<Record>()
     }
 
     /// The keys, in order.
@@ -156,19 +173,58 @@ impl Lines {
     fn show(&self, record: &Record, visit: &mut dyn Visit, buffer: &mut Vec<u8>) -> Result<()> {
         visit.object(&record.key, record.times)?;
         if let Some(properties) = &record.properties {
-            members(&self.text[properties.clone()], |name, json| {
+            members(&self.text()[properties.clone()], |name, json| {
                 visit.property(name, json)
             })?;
         }
         if let Some(vector) = &record.vector {
-            show_vector(None, &self.text[vector.clone()], visit, buffer)?;
+            show_vector(None, &self.text()[vector.clone()], visit, buffer)?;
         }
         if let Some(vectors) = &record.vectors {
-            members(&self.text[vectors.clone()], |name, json| {
+            members(&self.text()[vectors.clone()], |name, json| {
                 show_vector(Some(name), json, visit, buffer)
             })?;
         }
         visit.end()
+    }
+}
+
+/// Uncompressed lines that are in memory as a whole. Their pages share the text.
+pub(crate) struct PlainLines {
+    owner: Arc<Lines>,
+    /// Where the next line starts.
+    at: usize,
+}
+
+impl PlainLines {
+    /// Reads `text` from the byte `start`. Its memory goes to `buffers` after the last page.
+    pub fn new(text: Vec<u8>, start: usize, buffers: &Buffers) -> Result<Self> {
+        let text = String::from_utf8(text)
+            .ok()
+            .filter(|it| it.is_char_boundary(start));
+        let mut owner = Lines::with_room(0, buffers);
+        owner.text = text.ok_or_else(|| damaged("a line is not UTF-8"))?;
+        Ok(PlainLines {
+            owner: Arc::new(owner),
+            at: start,
+        })
+    }
+
+    /// The next objects, while there is room for another one.
+    pub fn take_while(&mut self, has_room: impl Fn(&Lines) -> bool) -> Result<Lines> {
+        let (mut page, start, text) = (Lines::default(), self.at, &self.owner.text);
+        while self.at < text.len() && has_room(&page) {
+            let rest = &text.as_bytes()[self.at..];
+            let length = memchr::memchr(b'\n', rest).map_or(rest.len(), |end| end + 1);
+            let object = trim_commas(&rest[..length]);
+            if !object.is_empty() {
+                let object = place(rest, object, self.at);
+                page.record(&text[object.clone()], object.start - start)?;
+            }
+            self.at += length;
+            page.borrowed = Some((self.owner.clone(), start..self.at));
+        }
+        Ok(page)
     }
 }
 

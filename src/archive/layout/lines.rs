@@ -6,7 +6,9 @@ use std::sync::Arc;
 use super::{Encoder, Taken, UnitReader};
 use crate::archive::wrong_class::wrong_class_reject;
 use crate::error::Result;
-use crate::format::{self, Codec, Decoder, Framing, LineSplitter, LineWriter, Lines, Vectors};
+use crate::format::{
+    self, Codec, Decoder, Framing, LineSplitter, LineWriter, Lines, PlainLines, Vectors,
+};
 use crate::model::{CollectionName, Key, Times};
 use crate::pipe::{Budget, Buffer, Buffers, Reject, Vector, Visit};
 
@@ -161,6 +163,18 @@ impl UnitReader for LineReader {
             }
         }
         Ok(())
+    }
+}
+
+impl UnitReader for PlainLines {
+    fn take(&mut self, budget: Budget) -> Result<Taken> {
+        let lines = self.take_while(|lines| has_room(lines, &[], budget))?;
+        Ok(taken(lines, Vec::new()))
+    }
+
+    fn skip(&mut self, count: u64) -> Result<()> {
+        self.take_while(|lines| (lines.len() as u64) < count)
+            .map(drop)
     }
 }
 

@@ -18,7 +18,7 @@ use super::{End, Found, Layout, Location, Sealed, UnitWriter};
 use crate::archive::header::Header;
 use crate::archive::trailer::{Frame, Trailer, broken_seal, check_counts, complete_header, hex};
 use crate::error::{Error, Kind, Result};
-use crate::format::{Codec, SEPARATOR};
+use crate::format::{Codec, PlainLines, SEPARATOR};
 use crate::job::Receipt;
 use crate::storage::AppendFile;
 
@@ -127,9 +127,13 @@ pub(in crate::archive) fn find(at: &Location) -> Result<Option<Found>> {
     let trailer = Arc::new(closing.trailer);
     let codec = opening.codec;
     let separator = codec.stored(SEPARATOR);
-    let decode: Decode = Box::new(move |index, stored, buffers| {
+    let decode: Decode = Box::new(move |index, mut stored, buffers| {
         let start = if index == 0 { 0 } else { separator.len() };
         match index == 0 || stored.starts_with(&separator) {
+            true if codec == Codec::None => {
+                let text = std::mem::take(&mut *stored);
+                Ok(Box::new(PlainLines::new(text, start, buffers)?))
+            }
             true => Ok(Box::new(LineReader::new(codec, stored, start, buffers)?)),
             false => Err(Error::new(
                 Kind::Difference,
