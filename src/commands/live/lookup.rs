@@ -82,11 +82,26 @@ async fn in_time<T>(
 
 /// Like [`version`], for commands that move objects: also connects to gRPC. If that fails, warns and uses REST.
 pub(crate) async fn version_and_grpc(session: &Session, client: &Client) -> Result<String> {
-    let policy = session.first_contact();
+    let (version, ()) = version_and_grpc_beside(session, client, async { Ok(()) }).await?;
+    Ok(version)
+}
+
+/// The same, and does `work` over REST while gRPC connects.
+pub(crate) async fn version_and_grpc_beside<T>(
+    session: &Session,
+    client: &Client,
+    work: impl Future<Output = Result<T>>,
+) -> Result<(String, T)> {
     let meta = contact(session, client).await?;
     check_version(session, client, &meta)?;
+    let ((), done) = tokio::try_join!(reach_grpc(session, client, &meta), work)?;
+    Ok((meta.version, done))
+}
+
+async fn reach_grpc(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
+    let policy = session.first_contact();
     if !Capability::CurrentApi.is_in(meta.version_numbers()) {
-        return without_grpc(client, &meta).map(|()| meta.version);
+        return without_grpc(client, meta);
     }
     let limit = meta.grpc_max_message_size;
     // If REST is good enough, does not retry gRPC.
@@ -97,8 +112,7 @@ pub(crate) async fn version_and_grpc(session: &Session, client: &Client) -> Resu
         }
         _ => in_time(session, client, client.reach_grpc(limit)).await,
     };
-    reached.or_else(|error| fall_back_to_rest(session, client, error))?;
-    Ok(meta.version)
+    reached.or_else(|error| fall_back_to_rest(session, client, error))
 }
 
 /// Older servers have other messages over gRPC.

@@ -202,12 +202,11 @@ impl Target<'_> {
         recent: Option<&'s Versions>,
     ) -> Result<IndexStage<'s>> {
         let policy = self.session.context().policy;
-        policy
-            .run("check the collection", || self.guard.check())
-            .await?;
-        let definition = policy
-            .run("find the collection", || self.current_definition())
-            .await?;
+        let look = async || {
+            let (same, definition) = tokio::join!(self.guard.check(), self.current_definition());
+            same.and(definition)
+        };
+        let definition = policy.run("check the collection", look).await?;
         self.indexing.mender.follow(&definition)?;
         let check = IndexCheck::new(self.session, self.client.clone(), definition)?;
         if recent.is_some() {

@@ -355,12 +355,19 @@ impl<'a> RestoreOperation<'a> {
     /// Looks up the target collection of every archive.
     pub(super) async fn look(&self) -> Result<Vec<ArchivePlan>> {
         let (client, group) = (&self.client, &self.group);
-        let version = lookup::version_and_grpc(self.session, client).await?;
         let policy = self.session.context().policy;
-        let mut all = Vec::new();
-        for (member, (request, part)) in (0..).zip(self.requests.iter().zip(&group.parts)) {
-            let look = || client.collection(&part.name);
-            let there = policy.run("find the collection", look).await?;
+        let find_all = Box::pin(async {
+            let mut found = Vec::new();
+            for part in &group.parts {
+                let look = || client.collection(&part.name);
+                found.push(policy.run("find the collection", look).await?);
+            }
+            Ok(found)
+        });
+        let (version, found) =
+            lookup::version_and_grpc_beside(self.session, client, find_all).await?;
+        let (mut all, parts) = (Vec::new(), self.requests.iter().zip(&group.parts));
+        for (member, ((request, part), there)) in (0..).zip(parts.zip(found)) {
             let part = part.completed(request, &there)?;
             let mut fitted = to_server(&part.wanted.definition, &version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {

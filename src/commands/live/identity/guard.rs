@@ -24,6 +24,8 @@ use crate::weaviate::{Client, Recognise, Role};
 
 /// How long the result of a check is trusted.
 const FRESH: Duration = Duration::from_secs(30);
+/// After this time one lane checks while the others go on, so that they need not all wait for a far server.
+const AGEING: Duration = Duration::from_secs(25);
 /// The maximum number of new witnesses between two checks.
 const GATHERED: usize = 16;
 
@@ -35,6 +37,8 @@ pub(crate) struct Guard {
     known: Mutex<Known>,
     /// See [`Recognise::writes`].
     writes: RwLock<()>,
+    /// Held during a check that comes before it is due.
+    early_check: tokio::sync::Mutex<()>,
     /// Set if the job continues when tenants are deleted or deactivated.
     presence: Option<Arc<Presence>>,
     renewal: Renewal,
@@ -90,6 +94,7 @@ impl Guard {
             folder,
             known: Mutex::new(known),
             writes: RwLock::default(),
+            early_check: tokio::sync::Mutex::default(),
             presence: None,
             renewal: Renewal::Never,
         }
@@ -255,10 +260,14 @@ impl Guard {
 
     /// Like [`Guard::check`], but trusts a recent result.
     pub async fn check_if_stale(&self) -> Result<()> {
-        let trusted = self.known().trusted;
-        match trusted.is_some_and(|at| at.elapsed() < FRESH) {
-            true => Ok(()),
-            false => self.check().await,
+        let age = self.known().trusted.map(|at| at.elapsed());
+        match age {
+            Some(age) if age < AGEING => Ok(()),
+            Some(age) if age < FRESH => match self.early_check.try_lock() {
+                Ok(_alone) => self.check().await.inspect_err(|_| self.distrust()),
+                Err(_) => Ok(()),
+            },
+            _ => self.check().await,
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::error::{Reaction, Result};
-use crate::model::{Key, Times};
+
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::write::request::Language;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
@@ -84,10 +84,21 @@ impl CollectionSink {
         if sent.is_none() || alone.accepted().is_empty() {
             return Ok(GrpcTarget::Unknown);
         }
-        let Some(after) = self.client.times(&self.name, &key).await? else {
+        let (after, shown) = tokio::join!(
+            self.client.times(&self.name, &key),
+            self.client.times_over_grpc(grpc, &self.name, &key)
+        );
+        let Some(after) = after? else {
             return Ok(GrpcTarget::Unknown);
         };
-        let shown = self.shown_over_grpc(grpc, &key, after).await?;
+        let mut shown = shown?;
+        // A replica may be slightly behind.
+        for pause in [50, 200, 1_000] {
+            if shown != Some(after) {
+                tokio::time::sleep(Duration::from_millis(pause)).await;
+                shown = self.client.times_over_grpc(grpc, &self.name, &key).await?;
+            }
+        }
         match shown == Some(after) {
             true if before == Some(after) => Ok(GrpcTarget::Unknown),
             true => Ok(GrpcTarget::Here),
@@ -101,24 +112,6 @@ impl CollectionSink {
                 Ok(GrpcTarget::Elsewhere(seen))
             }
         }
-    }
-
-    /// Repeats the read, because a replica may be slightly behind.
-    async fn shown_over_grpc(
-        &self,
-        grpc: &Grpc,
-        key: &Key,
-        stored: Times,
-    ) -> Result<Option<Times>> {
-        let mut shown = None;
-        for pause in [0, 50, 200, 1_000] {
-            tokio::time::sleep(Duration::from_millis(pause)).await;
-            shown = self.client.times_over_grpc(grpc, &self.name, key).await?;
-            if shown == Some(stored) {
-                break;
-            }
-        }
-        Ok(shown)
     }
 }
 
