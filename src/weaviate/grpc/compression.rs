@@ -20,6 +20,8 @@ use crate::pipe::Buffers;
 pub(super) const ENCODING: &str = "grpc-encoding";
 /// Below this speed of one reply, gzip saves far more time than it costs the server.
 const SLOW_BYTES_PER_SECOND: f64 = 1_500_000.0;
+/// That speed holds while at most this number of requests share the link. Each of more requests gets less of the same link.
+const USUAL_REQUESTS: usize = 3;
 /// Smaller replies say nothing about the speed.
 const TELLING_BYTES: usize = 32 << 10;
 /// A request that is held back for a shorter time may only have waited for a processor.
@@ -36,6 +38,8 @@ struct Known {
     has_slow_replies: AtomicBool,
     has_slow_requests: AtomicBool,
     refuses_gzip: AtomicBool,
+    /// Each unanswered request holds it.
+    requests: Arc<()>,
 }
 
 fn is_slow(bytes: usize, took: Duration) -> bool {
@@ -60,11 +64,18 @@ impl Link {
         }
     }
 
+    /// Counts a request while the result lives.
+    pub fn sending(&self) -> Arc<()> {
+        self.0.requests.clone()
+    }
+
     /// Records a request. Buffers may take one at once, so only a quick answer proves a fast link.
     pub fn sent(&self, bytes: usize, held_back: Duration, answered: Option<Duration>) {
-        if held_back >= TELLING_TIME && is_slow(bytes, held_back) {
+        let requests = (Arc::strong_count(&self.0.requests) - 1).max(USUAL_REQUESTS);
+        let is_slow = |took| is_slow(bytes.saturating_mul(requests) / USUAL_REQUESTS, took);
+        if held_back >= TELLING_TIME && is_slow(held_back) {
             self.0.has_slow_requests.store(true, Ordering::Relaxed);
-        } else if bytes >= TELLING_BYTES && answered.is_some_and(|took| !is_slow(bytes, took)) {
+        } else if bytes >= TELLING_BYTES && answered.is_some_and(|took| !is_slow(took)) {
             self.0.has_slow_requests.store(false, Ordering::Relaxed);
         }
     }
@@ -104,5 +115,20 @@ pub(super) fn unpack(packed: &[u8], limit: usize, buffers: &Buffers) -> Result<B
         Err(cause) => Err(Status::unavailable(format!(
             "the compressed reply is damaged: {cause}"
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fast_link_is_not_slow_because_many_requests_share_it() {
+        for (requests, is_packed) in [(3, true), (8, false)] {
+            let link = Link::default();
+            let _sending = vec![link.sending(); requests];
+            link.sent(2_000_000, Duration::from_secs(2), None);
+            assert_eq!(link.pack(&vec![0; TELLING_BYTES]).is_some(), is_packed);
+        }
     }
 }

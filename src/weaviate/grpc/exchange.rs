@@ -71,7 +71,7 @@ impl Call {
             request = request.header(AUTHORIZATION, value);
         }
         let mut transfer = Transfer::new(self.patience);
-        let began = Instant::now();
+        let (began, _sending) = (Instant::now(), self.link.sending());
         let response = transfer.send(request, &body).await;
         let answered = response.is_ok().then(|| began.elapsed());
         self.link
