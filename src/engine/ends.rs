@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use crate::engine::Context;
 use crate::engine::committer::Committer;
 use crate::engine::lanes::walk_all;
+use crate::engine::page_size;
 use crate::engine::shared::Shared;
 use crate::error::Result;
 use crate::job::{Bounds, Job, Member};
@@ -19,7 +20,7 @@ use crate::pipe::{Sink, Source};
 /// A source and a sink.
 pub struct Ends {
     pair: Box<dyn Pair>,
-    is_far: bool,
+    far_workers: Option<usize>,
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
 }
@@ -29,7 +30,7 @@ impl Ends {
     pub fn new<S: Source, K: Sink>(source: S, sink: K) -> Self {
         Ends {
             pair: Box::new((Arc::new(source), Arc::new(sink))),
-            is_far: false,
+            far_workers: None,
             expected: None,
             lanes: None,
         }
@@ -49,9 +50,14 @@ impl Ends {
         Ends { lanes, ..self }
     }
 
-    /// Says whether the sink is far away. It then needs more batches in flight.
-    pub(crate) fn across(self, is_far: bool) -> Self {
-        Ends { is_far, ..self }
+    /// Says whether the sink is far away. It then needs as many batches in flight as memory allows, of which the source
+    /// needs `source_bytes` for each lane.
+    pub(crate) fn across(self, is_far: bool, source_bytes: u64) -> Self {
+        let far_workers = is_far.then(|| page_size::far_workers(source_bytes));
+        Ends {
+            far_workers,
+            ..self
+        }
     }
 
     pub(super) fn expected(&self) -> Option<u64> {
@@ -75,7 +81,8 @@ impl Ends {
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
     ) -> BoxFuture<'a, Result<()>> {
-        self.pair.walk(context, committer, ids, job, self.is_far)
+        self.pair
+            .walk(context, committer, ids, job, self.far_workers)
     }
 }
 
@@ -88,7 +95,7 @@ trait Pair: Send + Sync {
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
-        is_far: bool,
+        far_workers: Option<usize>,
     ) -> BoxFuture<'a, Result<()>>;
 }
 
@@ -107,10 +114,10 @@ impl<S: Source, K: Sink> Pair for (Arc<S>, Arc<K>) {
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
-        is_far: bool,
+        far_workers: Option<usize>,
     ) -> BoxFuture<'a, Result<()>> {
         let ends = (self.0.clone(), self.1.clone());
-        let shared = Shared::new(ends, context, committer, ids, job, is_far);
+        let shared = Shared::new(ends, context, committer, ids, job, far_workers);
         Box::pin(walk_all(Arc::new(shared)))
     }
 }

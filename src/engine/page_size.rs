@@ -13,7 +13,12 @@ use crate::sync::Mutex;
 const BYTES_IN_FLIGHT: usize = 48 << 20;
 /// Larger pages are not read faster and use more memory and CPU cache on both sides.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
-/// The request for a far sink. Five of them are three times what 100 Mbit/s carry in 250 ms.
+/// The most workers of a far sink. Their requests are five times what 100 Mbit/s carry in 250 ms, because each also
+/// waits for the server's flow control and for its work.
+const FAR_WORKERS: u64 = 8;
+/// The memory of all these workers.
+const FAR_MEMORY: u64 = 60 << 20;
+/// The request for a far sink.
 const FAR_REQUEST_BYTES: usize = 2 << 20;
 /// The largest page for such a request. Vectors as decimal text need it.
 const FAR_PAGE_BYTES: usize = 5 << 20;
@@ -39,6 +44,14 @@ pub(super) fn in_flight(tuning: &Tuning) -> usize {
 /// True if --max-memory makes pages smaller than they would be.
 pub(super) fn is_limited_by_memory(tuning: &Tuning) -> bool {
     in_flight(tuning) < BYTES_IN_FLIGHT
+}
+
+/// The workers of a far sink. Each holds a request, and `source_bytes` or at least a page in the source.
+pub(super) fn far_workers(source_bytes: u64) -> usize {
+    let each = source_bytes
+        .max(PAGE_BYTES as u64)
+        .saturating_add(FAR_REQUEST_BYTES as u64);
+    (FAR_MEMORY / each).min(FAR_WORKERS) as usize
 }
 
 /// The size of the next page of one lane.

@@ -23,9 +23,6 @@ use crate::sync::Mutex;
 /// With fewer objects, about five pages, one lane is as fast as several.
 const WORTH_SEVERAL_LANES: u64 = 5_000;
 
-/// The additional workers of a far sink, because some always wait for the link. More would need too much memory.
-const FAR_WORKERS: usize = 2;
-
 /// The minimum time between two reports of the load.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
 
@@ -84,7 +81,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
         committer: &Committer,
         ids: &Arc<KeptIds>,
         job: &Job,
-        is_far: bool,
+        far_workers: Option<usize>,
     ) -> Self {
         let total = job.expected;
         let workers = workers::<K>(context, total);
@@ -92,10 +89,9 @@ impl<S: Source, K: Sink> Shared<S, K> {
         let may_add = workers > 1
             && context.tuning.workers.is_none()
             && !page_size::is_limited_by_memory(&context.tuning);
-        let (workers, size) = if is_far && may_add {
-            (workers + FAR_WORKERS, size.for_far_sink())
-        } else {
-            (workers, size)
+        let (workers, size) = match far_workers {
+            Some(far) if may_add => (far.max(workers), size.for_far_sink()),
+            _ => (workers, size),
         };
         if page_size::is_limited_by_memory(&context.tuning) {
             context.reporter.event(&Event::Warning(

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use crate::archive::ends::unit::Unit;
 use crate::archive::layout::Taken;
 use crate::archive::open::{Archive, Opened};
+use crate::archive::trailer::Frame;
 use crate::error::{Error, Kind, Result};
+use crate::format::Codec;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
 use crate::model::Key;
 use crate::pipe::{Budget, Nothing, Page, Selection, Source, Visit, Walk};
@@ -27,6 +29,25 @@ pub struct ArchiveSource {
 }
 
 impl Archive {
+    /// About the memory that a lane needs for the unit that it is reading, and for a page of it.
+    pub(crate) fn bytes_per_lane(&self) -> u64 {
+        /// A differential has several parts open, and a file of another program has no table of contents.
+        const ASSUMED_UNIT: u64 = 6 << 20;
+        const PAGE: u64 = 4 << 20;
+        let trailer = self
+            .trailer()
+            .filter(|_| self.outline().features.base.is_none());
+        let frames = trailer.into_iter().flat_map(|it| &it.integrity.frames);
+        let is_shared = |it: &Frame| {
+            it.path.is_empty() && self.header().options.compression == Codec::None.name()
+        };
+        let with_page = |it: &Frame| {
+            it.length
+                .saturating_add(if is_shared(it) { 0 } else { PAGE })
+        };
+        frames.map(with_page).max().unwrap_or(ASSUMED_UNIT + PAGE)
+    }
+
     /// The archive as a source, with new lanes.
     pub fn source(&self) -> ArchiveSource {
         ArchiveSource {
@@ -248,8 +269,8 @@ impl Source for ArchiveSource {
         };
         let first = frame + u64::from(*ordinal > 0);
         let left = to.saturating_sub(first);
-        // The rest of a frame that is begun is work for this lane, too.
-        Ok((left + u64::from(*ordinal > 0) >= 2).then(|| Cursor::At {
+        // The page is work for this lane, too, so it can give its last unit away.
+        Ok((left > 0).then(|| Cursor::At {
             frame: first + left / 2,
             ordinal: 0,
         }))

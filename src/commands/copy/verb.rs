@@ -313,7 +313,9 @@ impl Verb for Copy<'_> {
             let (sources, sinks) = Group::of(ends).unzip();
             let expected = open.iter().map(|(member, _)| member.expected()).sum();
             let is_far = open.iter().any(|(member, _)| member.target.client.is_far());
-            return Ok(Ends::new(sources, sinks).expecting(expected).across(is_far));
+            return Ok(Ends::new(sources, sinks)
+                .expecting(expected)
+                .across(is_far, 0));
         }
         let doing = "write the references";
         self.session.reporter.event(&Event::Stage { doing });

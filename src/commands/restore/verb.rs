@@ -414,7 +414,9 @@ impl Verb for Restore<'_> {
             expected += objects;
         }
         let ends = Ends::new(Group::of(sources), Group::of(sinks));
-        let ends = ends.across(self.members.iter().any(|it| it.target.client.is_far()));
+        let is_far = self.members.iter().any(|it| it.target.client.is_far());
+        let units = self.members.iter().map(|it| it.archive.bytes_per_lane());
+        let ends = ends.across(is_far, units.max().unwrap_or(0));
         Ok(ends.expecting(Some(expected)).with_lanes(of_shares))
     }
 

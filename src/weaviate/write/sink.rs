@@ -433,13 +433,17 @@ impl Sink for CollectionSink {
     }
 
     async fn apply(&self, batch: &mut Batch) -> Result<Applied> {
-        let alone = self.first.wait().await?;
+        let mut alone = self.first.wait().await?;
         if self.identity.knows_any(&mut batch.request.keys()) {
             self.identity.distrust();
         }
         self.identity.check_if_stale().await?;
         let _writing = self.identity.writes().read().await;
-        let settled = match self.prove_grpc(batch).await {
+        let proven = self.prove_grpc(batch).await;
+        if let Some(alone) = alone.take_if(|_| self.accepted.load(Ordering::Relaxed) > 0) {
+            alone.end();
+        }
+        let settled = match proven {
             Ok(()) => self.settle(batch).await,
             failed => failed,
         };

@@ -9,7 +9,7 @@ use crate::network::calls::CALLS;
 use crate::network::relay::Relay;
 
 #[test]
-fn a_restore_keeps_five_batches_in_flight() {
+fn a_restore_keeps_eight_batches_in_flight() {
     let world = World::with(0);
     world.store().fill("Wide", 5_000, 2, 1);
     let far = Relay::far_from(&world.sandbox.url(), Duration::from_millis(20)).url;
@@ -25,7 +25,7 @@ fn a_restore_keeps_five_batches_in_flight() {
     let rule = faults.add(Rule::new(
         CALLS.0,
         CALLS.1,
-        When::Nth(2..=6),
+        When::Nth(1..=8),
         Fault::Stall(None),
     ));
     let running = world.start(&format!(
@@ -33,7 +33,7 @@ fn a_restore_keeps_five_batches_in_flight() {
         archive.display()
     ));
     let began = Instant::now();
-    while faults.struck(rule) < 5 {
+    while faults.struck(rule) < 8 {
         // After the time-out, fewer workers would send their batches again.
         assert!(began.elapsed() < Duration::from_secs(300) && !running.has_ended());
         std::thread::sleep(Duration::from_millis(10));

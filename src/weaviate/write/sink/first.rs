@@ -89,6 +89,11 @@ impl First {
 }
 
 impl Alone<'_> {
+    /// Lets the other lanes send, because the server has stored an object.
+    pub fn end(self) {
+        self.first.is_over.store(true, Ordering::Release);
+    }
+
     /// Evaluates the batch after each object has a result. A batch without objects proves nothing.
     pub fn judge(mut self, batch: &Batch) -> Result<()> {
         if batch.request.len() == 0 {
@@ -96,11 +101,11 @@ impl Alone<'_> {
         }
         let state = &mut *self.state;
         let Some((refused, words)) = refused_alike(batch) else {
-            self.first.is_over.store(true, Ordering::Release);
+            self.end();
             return Ok(());
         };
         if state.alike > 0 && state.words != words {
-            self.first.is_over.store(true, Ordering::Release);
+            self.end();
             return Ok(());
         }
         state.alike += batch.request.len() as u64;
