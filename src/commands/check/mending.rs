@@ -23,7 +23,6 @@ impl Mending<'_> {
     /// Finishes what earlier runs have begun in these tenants.
     pub async fn resolve(&self, check: &IndexCheck<'_>, tenants: &BTreeSet<Tenant>) -> Result<()> {
         if self.resolve_doubts(check, tenants).await? || self.follows_another {
-            check.flush(tenants).await?;
             check.drain_queue(tenants).await?;
         }
         Ok(())
@@ -36,7 +35,6 @@ impl Mending<'_> {
         self.announce(&keys).await?;
         check.mend(&self.mender, misses).await?;
         self.resolve_doubts(check, &tenants).await?;
-        check.flush(&tenants).await?;
         check.drain_queue(&tenants).await?;
         check.look_again(&keys).await
     }

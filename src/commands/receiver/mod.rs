@@ -19,6 +19,7 @@ mod expiry;
 mod findability;
 mod group;
 mod index_type;
+mod indexing;
 mod left;
 mod modules;
 mod plan;
@@ -60,13 +61,14 @@ pub(super) use group::{
     Finished, decode_definitions, dependents, encode_definitions, subject_of, take_back_all,
     with_complete,
 };
+pub(super) use indexing::Indexing;
 pub(super) use left::changes_since;
 pub(super) use modules::check_modules;
 pub(super) use plan::{ConflictCounts, describe_existence};
 pub(super) use properties::{Additions, check_merge};
 pub(super) use references::{BadReference, bad_reference};
 pub(super) use restart::{make_room, restart_questions};
-pub(super) use searchable::{Indexing, Writer};
+pub(super) use searchable::Writer;
 pub(super) use tenants::{Aliases, has_aliases};
 pub(super) use vectors::{NewModel, reads_references, spellings, undefined_vectors, vector_names};
 

@@ -4,25 +4,25 @@
 //! The stage can run several times in a job. After its first time in a run, it looks only at what was written since.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::compare::verify::stage;
 use crate::commands::listing::key_merge::{KeyStream, Next};
-use crate::commands::listing::versions::{Version, VersionReader, Versions};
+use crate::commands::listing::versions::{VersionReader, Versions};
 use crate::commands::live::indexes::{
-    Findings, IndexCheck, MAX_MENDS, Miss, Rounds, UNSTABLE, keys_of, mender_of,
+    Findings, IndexCheck, MAX_MENDS, Miss, Rounds, UNSTABLE, keys_of,
 };
+use crate::commands::receiver::Target;
 use crate::commands::receiver::findability::Findability;
-use crate::commands::receiver::{Created, Target};
+use crate::commands::receiver::indexing::Recent;
 use crate::commands::session::Running;
-use crate::commands::session::notes::{REPLACES, RESUMED, SKIPS_INDEX_WAIT};
+use crate::commands::session::notes::SKIPS_INDEX_WAIT;
 use crate::error::{Error, Reaction, Result};
-use crate::job::Member;
-use crate::journal::JobFolder;
-use crate::model::{Definition, Key, ObjectId, Renames, Tenant};
-use crate::sync::Mutex;
-use crate::weaviate::{Client, CollectionSink, Mender, Recognise, ReferenceSink};
+use crate::event::Event;
+use crate::model::{Key, ObjectId, Tenant};
+use crate::weaviate::Recognise;
+
+/// The number of objects that are indexed again between two checks of the collection.
+const GROUP: usize = 4_000;
 
 /// What the stage needs from the job.
 pub(in crate::commands) trait Writer: Sync {
@@ -50,106 +50,7 @@ pub(in crate::commands) trait Writer: Sync {
     }
 }
 
-/// What a run knows about the indexes of one target.
-pub(in crate::commands) struct Indexing {
-    pub mender: Arc<Mender>,
-    pub(super) member: Member,
-    /// `None` before the stage has run.
-    recent: Mutex<Option<Recent>>,
-}
-
-/// What was written since the stage has run.
-#[derive(Clone, Default)]
-struct Recent {
-    tenants: BTreeSet<Tenant>,
-    keys: Option<Arc<Versions>>,
-}
-
-impl Indexing {
-    pub fn open(
-        client: &Arc<Client>,
-        folder: &Arc<JobFolder>,
-        definition: &Definition,
-        member: Member,
-    ) -> Result<Self> {
-        Ok(Indexing {
-            mender: mender_of(client, folder, definition)?,
-            member,
-            recent: Mutex::default(),
-        })
-    }
-}
-
 impl Target<'_> {
-    /// The sink for objects of a target that has the definition `made`.
-    pub fn sink(&self, made: &Definition) -> Result<CollectionSink> {
-        let sink = CollectionSink::new(self.client.clone(), made.clone(), self.guard.clone())?;
-        self.indexing.mender.follow(made)?;
-        let may_delete = !self.rules.merge && self.is_created()?;
-        Ok(sink.mending_with(self.indexing.mender.clone(), may_delete))
-    }
-
-    /// The sink that replaces the references of its objects.
-    pub fn reference_sink(&self, made: &Definition, renames: &Renames) -> Result<ReferenceSink> {
-        let sink = ReferenceSink::new(
-            self.client.clone(),
-            made,
-            renames.clone(),
-            self.guard.clone(),
-        )?;
-        self.indexing.mender.follow(made)?;
-        Ok(sink.mending_with(self.indexing.mender.clone()))
-    }
-
-    /// True if the job has created the collection and has not handed it over.
-    fn is_created(&self) -> Result<bool> {
-        Ok(Created::claim(&self.folder.obligations()?, &self.name).is_some())
-    }
-
-    /// An empty file of this collection for a set of keys.
-    pub fn key_file(&self, name: &str) -> Result<Versions> {
-        let path = self.folder.versions_path(self.indexing.member)?;
-        let keys = Versions::open(&path.with_extension(name))?;
-        keys.clear().map(|()| keys)
-    }
-
-    /// Tells the stage of objects that are written after its first time.
-    pub fn note_written(&self, keys: &[Key]) -> Result<()> {
-        let mut recent = self.indexing.recent.lock();
-        let Some(recent) = recent.as_mut() else {
-            return Ok(());
-        };
-        recent
-            .tenants
-            .extend(keys.iter().map(|key| key.tenant.clone()));
-        let file = match &recent.keys {
-            Some(file) => file,
-            None => recent.keys.insert(Arc::new(self.key_file("recent")?)),
-        };
-        file.set(keys, Version::Uncertain)
-    }
-
-    /// True if what earlier runs have written is to be checked, and this run has not done that yet.
-    pub fn doubts_earlier_writes(&self) -> Result<bool> {
-        let state = self.folder.state()?;
-        let is_wanted =
-            RESUMED.is_in(&state) || REPLACES.is_in(&state) || stage::WANTED.is_in(&state);
-        Ok(is_wanted && self.indexing.recent.lock().is_none())
-    }
-
-    /// False if nothing can have left a hole. A merge may meet the holes of others. The server may restart unnoticed
-    /// during the pauses of a rate limit, and another replica at any time.
-    fn needs_check(&self) -> Result<bool> {
-        let (session, tuning) = (self.session, &self.session.tuning);
-        Ok(self.doubts_earlier_writes()?
-            || stage::WANTED.is_in(&self.folder.state()?)
-            || session.policy.progress.retries() > 0
-            || self.rules.merge
-            || tuning.objects_per_second.is_some()
-            || tuning.bytes_per_second.is_some()
-            || self.client.searchers(&self.name).len() > 1)
-    }
-
     /// Runs the stage in all tenants, or `only` in some, and records its result in the job.
     pub fn make_searchable<'s>(
         &'s self,
@@ -178,6 +79,7 @@ impl Target<'_> {
                 }
             }
             stage.record()?;
+            self.indexing.mender.forget_outages()?;
             *self.indexing.recent.lock() = Some(Recent::default());
             Ok(())
         })
@@ -232,7 +134,7 @@ struct IndexStage<'a> {
     result: Findability,
 }
 
-impl IndexStage<'_> {
+impl<'a> IndexStage<'a> {
     async fn run(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let (target, mender) = (self.target, &self.target.indexing.mender);
         let mut doubted = mender.doubted();
@@ -241,14 +143,14 @@ impl IndexStage<'_> {
             self.writer.before_mending(&doubted).await?;
             Box::pin(self.check.resolve(mender, &doubted)).await?;
         }
-        self.check.flush(tenants).await?;
-        if SKIPS_INDEX_WAIT.of(&target.folder.state()?)? == Some(true)
-            && let Some(queued) = self.check.queued(tenants).await?
-        {
-            *self.result.queued.get_or_insert(0) += queued;
-            return Ok(());
+        if SKIPS_INDEX_WAIT.of(&target.folder.state()?)? == Some(true) {
+            self.check.flush(tenants).await?;
+            if let Some(queued) = self.check.queued(tenants).await? {
+                *self.result.queued.get_or_insert(0) += queued;
+                return Ok(());
+            }
         }
-        self.check.drain_queue(tenants).await?;
+        Box::pin(self.drain_every_replica(tenants)).await?;
         let (before, progress) = (self.result.clone(), &target.session.policy.progress);
         let (mut may_repeat, mut rounds) = (true, Rounds::default());
         // Mending can cut other objects off in a graph, so only a round that mends nothing counts.
@@ -284,6 +186,73 @@ impl IndexStage<'_> {
         }
     }
 
+    /// Drains the queues until that has passed without an outage: a node that is down reports no queue.
+    async fn drain_every_replica(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let (check, mender) = (&self.check, &self.target.indexing.mender);
+        let Some(tenant) = tenants.first() else {
+            return Ok(());
+        };
+        let look = || {
+            check
+                .live
+                .policy
+                .run("check the nodes", || mender.look_at_nodes(tenant))
+        };
+        let (mut outages, mut mended) = (look().await?, 0);
+        loop {
+            let is_flushed = mender
+                .watching_nodes(tenant, check.drain_queue(tenants))
+                .await?;
+            let now = look().await?;
+            if std::mem::replace(&mut outages, now) != now {
+                continue;
+            }
+            let is_unseen = outages > mended && check.has_unseen_replicas();
+            if !is_unseen || is_flushed && !check.has_unsafe_queue(tenants).await? {
+                return Ok(());
+            }
+            mender
+                .watching_nodes(tenant, self.index_all_again(tenants))
+                .await?;
+            mended = outages;
+        }
+    }
+
+    /// For holes that may be anywhere in a replica that cannot be searched.
+    async fn index_all_again(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+        let (target, policy) = (self.target, &self.check.live.policy);
+        target.session.reporter.event(&Event::Note(&format!(
+            "a node has restarted or was down before its indexes of `{}` were flushed, so every written object is indexed again; with the address of each node (--node-url; --target-node-url for a copy), only the missing ones would be",
+            target.name
+        )));
+        let mut keys = InTenants::of(self.written().await?, tenants);
+        loop {
+            let mut some = Vec::new();
+            while some.len() < GROUP
+                && let Some((key, ())) = keys.next().await?
+            {
+                some.push(key);
+            }
+            if some.is_empty() {
+                return Ok(());
+            }
+            policy
+                .run("check the collection", || target.guard.check())
+                .await?;
+            self.writer.before_mending(&some).await?;
+            self.check
+                .index_again(&target.indexing.mender, &some)
+                .await?;
+        }
+    }
+
+    async fn written(&self) -> Result<&'a Versions> {
+        match self.recent {
+            Some(recent) => Ok(recent),
+            None => self.writer.written().await,
+        }
+    }
+
     /// True if the job has created the collection, and nothing shows that applications use it.
     async fn is_unused(&self) -> Result<bool> {
         let (target, policy) = (self.target, self.target.session.context().policy);
@@ -295,11 +264,7 @@ impl IndexStage<'_> {
 
     /// True if it has written anything.
     async fn check_all(&mut self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        let (target, writer) = (self.target, self.writer);
-        let written = match self.recent {
-            Some(recent) => recent,
-            None => writer.written().await?,
-        };
+        let (target, written) = (self.target, self.written().await?);
         if !target.client.has_grpc() {
             let policy = target.session.context().policy;
             policy.run("check gRPC", || target.confirm_grpc()).await?;

@@ -126,6 +126,9 @@ pub(in crate::sandbox) fn apply(
     filter: &Filter,
     dry_run: bool,
 ) -> Result<Deletion, String> {
+    data.nodes
+        .unflushed
+        .remove(&(name.to_owned(), tenant.to_owned()));
     let missing = data.nodes_missing(name);
     let class = data
         .classes

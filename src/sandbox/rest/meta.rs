@@ -144,7 +144,13 @@ pub(in crate::sandbox) fn statistics(call: &Call<'_>, host: &str) -> Answer {
     };
     let member = |id: String| json!({"address": address(&id), "id": id, "suffrage": 0});
     let known: Vec<Value> = members.map(member).collect();
-    let node = |number| json!({"name": format!("node{number}"), "status": "HEALTHY", "ready": true, "raft": {"latestConfiguration": known}});
+    let node = |number| {
+        let mut node = json!({"name": format!("node{number}"), "status": "HEALTHY", "ready": true, "raft": {"latestConfiguration": known}});
+        if nodes.restarted.contains(&number) {
+            node["initialLastAppliedIndex"] = 3.into();
+        }
+        node
+    };
     let statistics: Vec<Value> = nodes.up().map(node).collect();
     Ok(Reply::ok(
         &json!({"statistics": statistics, "synchronized": true}),

@@ -38,6 +38,16 @@ impl Store {
         self.edit_holes(collection, tenant, ids, |holes| holes.in_filters = true);
     }
 
+    /// A node of a cluster is killed and restarts. Its indexes lose the vectors of each tenant's last write, unless a batch
+    /// delete has flushed them, and those that a queue has added to a flat index since.
+    pub fn crash(&self, node: usize) {
+        self.write().nodes.restarted.insert(node);
+        let unflushed = self.read().nodes.unflushed.clone();
+        for ((class, tenant), ids) in unflushed {
+            self.unindex(&class, &tenant, &ids, Some(node));
+        }
+    }
+
     /// The tenant and id of each object that some index of some node lacks, including queued ones.
     pub fn unfindable(&self, collection: &str) -> Vec<(String, Uuid)> {
         let data = self.read();
@@ -75,6 +85,15 @@ impl Store {
     /// Indexes or queues objects, unless a later write has replaced their vectors.
     pub(in crate::sandbox) fn index(&self, stored: Vec<Unindexed>) {
         let is_queued = self.read().indexed_per_poll.is_some();
+        if !is_queued && self.read().nodes.others > 0 {
+            for some in stored.chunk_by(|one, two| one.tenant == two.tenant) {
+                let place = (some[0].class.clone(), some[0].tenant.clone());
+                self.write()
+                    .nodes
+                    .unflushed
+                    .insert(place, some.iter().map(|it| it.id).collect());
+            }
+        }
         for it in stored {
             self.edit_holes(&it.class, &it.tenant, &[it.id], |holes| {
                 if holes.version == it.version {
@@ -91,14 +110,21 @@ impl Store {
         let (Some(count), Some(class)) = (data.indexed_per_poll, data.class_mut(collection)) else {
             return;
         };
-        for partition in class.partitions.values_mut() {
+        let mut unflushed = Vec::new();
+        for (tenant, partition) in &mut class.partitions {
             let queued = partition
                 .objects
-                .values_mut()
-                .filter(|it| it.holes.is_queued);
-            queued
-                .take(count)
-                .for_each(|it| Arc::make_mut(it).holes.is_queued = false);
+                .iter_mut()
+                .filter(|it| it.1.holes.is_queued);
+            for (id, object) in queued.take(count) {
+                Arc::make_mut(object).holes.is_queued = false;
+                if class.definition["vectorIndexType"] == "flat" {
+                    unflushed.push(((class.name.to_string(), tenant.clone()), *id));
+                }
+            }
+        }
+        for (place, id) in unflushed {
+            data.nodes.unflushed.entry(place).or_default().push(id);
         }
     }
 

@@ -89,6 +89,8 @@ pub(crate) enum Capability {
     RefusedBatches,
     /// A node stops repeating a write to another node after about 11 seconds, and not after a minute.
     ShortWriteRetries,
+    /// A graph computes a quantized vector again that a crash has lost.
+    QuantizerRecovery,
 }
 
 impl Capability {
@@ -106,6 +108,7 @@ impl Capability {
             Self::FlatSkipDefaultQuantization | Self::TimeToLive | Self::TokenizerDictionary => 35,
             Self::UniqueReferences | Self::ShortWriteRetries => 36,
             Self::StopwordPresets | Self::TextAnalyzer | Self::MajorityCount => 37,
+            Self::QuantizerRecovery => 38,
             Self::FourBitRotationalQuantization => 39,
             Self::WholeRepairs | Self::ReplicaStatus | Self::RefusedBatches => 40,
         };
@@ -117,6 +120,7 @@ impl Capability {
         match self {
             Self::SkipDefaultQuantization => &[((1, 32), 5)],
             Self::TokenizerDictionary => &[((1, 34), 1)],
+            Self::QuantizerRecovery => &[((1, 35), 19), ((1, 36), 13), ((1, 37), 2)],
             Self::WholeRepairs => &[((1, 37), 14), ((1, 38), 7), ((1, 39), 0)],
             // 1.39.0 was released before this patch.
             Self::RefusedBatches => &[((1, 38), 10)],

@@ -7,12 +7,19 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::{Error, Result};
 use crate::model::CollectionName;
 use crate::weaviate::http::client::Client;
+
+const START_THE_NODE: &str = "start the node, or pass --allow-degraded to continue without it";
+
+/// True for an error of [`Client::lacks`].
+pub(in crate::weaviate) fn is_replica_down(error: &Error) -> bool {
+    error.hint() == Some(START_THE_NODE)
+}
 
 /// A shard as the server lists it. Older servers do not report its nodes.
 #[derive(Deserialize)]
@@ -139,8 +146,7 @@ impl Client {
             self.missing.lacking.get_or_init(|| what);
             return Ok(());
         }
-        Err(Error::transient(what)
-            .with_hint("start the node, or pass --allow-degraded to continue without it"))
+        Err(Error::transient(what).with_hint(START_THE_NODE))
     }
 
     async fn who_is_away(&self) -> String {
@@ -167,7 +173,7 @@ impl Client {
         Ok(addresses.map(str::to_owned).collect())
     }
 
-    async fn members(&self) -> Result<Members> {
+    pub(in crate::weaviate) async fn members(&self) -> Result<Members> {
         let reply = match self.get("cluster/statistics").await {
             Err(error) if error.is_transient() => return Err(error),
             Err(_) => return Ok(Members::default()),
@@ -195,6 +201,16 @@ struct Member {
     status: Option<String>,
     #[serde(default)]
     raft: Value,
+    #[serde(flatten)]
+    start: NodeStart,
+}
+
+/// Differs while a node starts. It also differs afterwards if the schema has changed since the start before.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(in crate::weaviate) struct NodeStart {
+    initial_last_applied_index: u64,
+    db_loaded: bool,
 }
 
 impl Member {
@@ -221,6 +237,19 @@ impl Member {
 impl Members {
     pub fn is_single(&self) -> bool {
         self.statistics.len() == 1 && self.away().is_empty()
+    }
+
+    /// False if the key may not see them.
+    pub fn are_all_up(&self) -> bool {
+        !self.statistics.is_empty() && self.away().is_empty()
+    }
+
+    /// The nodes that have answered, by name.
+    pub fn starts(&self) -> Vec<(String, NodeStart)> {
+        let there = self.statistics.iter().filter(|it| it.is_there());
+        there
+            .filter_map(|it| Some((it.name.clone()?, it.start)))
+            .collect()
     }
 
     /// A node that is down for some time is not listed any more, but the other nodes still know that it should exist.

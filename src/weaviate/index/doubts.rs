@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Kind, Result};
 use crate::model::Key;
+use crate::weaviate::index::outages::Outages;
 use crate::weaviate::index::points::Nudge;
 
 const VERSION: u8 = 1;
@@ -22,6 +23,9 @@ pub(crate) struct Doubts {
     pub(super) indexed_again: BTreeSet<Key>,
     /// The number of objects that were in doubt and could only be written again as they are.
     pub(super) unmended: u64,
+    /// Stored after the rest. Older records lack it.
+    #[serde(skip)]
+    pub(super) outages: Outages,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +42,13 @@ impl Doubts {
     pub fn parse(bytes: &[u8]) -> Result<Self> {
         let parsed = match bytes {
             [] => Some(Doubts::default()),
-            [VERSION, rest @ ..] => postcard::from_bytes(rest).ok(),
+            [VERSION, rest @ ..] => match postcard::take_from_bytes(rest) {
+                Ok((doubts, [])) => Some(doubts),
+                Ok((doubts, rest)) => postcard::from_bytes(rest)
+                    .ok()
+                    .map(|outages| Doubts { outages, ..doubts }),
+                Err(_) => None,
+            },
             _ => None,
         };
         let message = "cannot read the job's list of interrupted writes";
@@ -46,7 +56,7 @@ impl Doubts {
     }
 
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
-        postcard::to_extend(self, vec![VERSION]).map_err(|cause| {
+        postcard::to_extend(&(self, &self.outages), vec![VERSION]).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record interrupted writes").with_cause(cause)
         })
     }
@@ -94,5 +104,19 @@ impl Doubts {
     pub(super) fn forget(&mut self, key: &Key) {
         self.unfinished.remove(key);
         self.nudges.remove(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_opens_with_and_without_its_outages() {
+        let mut doubts = Doubts::parse(&[VERSION, 0, 0, 0, 7]).unwrap();
+        assert_eq!((doubts.unmended, doubts.outages.count), (7, None));
+        doubts.outages.count = Some(2);
+        let again = Doubts::parse(&doubts.to_bytes().unwrap()).unwrap();
+        assert_eq!((again.unmended, again.outages.count), (7, Some(2)));
     }
 }

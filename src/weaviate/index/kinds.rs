@@ -7,7 +7,9 @@ use serde_json::Value;
 
 use crate::error::Result;
 use crate::model::{DataType, Definition};
+use crate::weaviate::api::capabilities::Capability;
 use crate::weaviate::api::schema::{dropped_vectors, unindexed_vectors};
+use crate::weaviate::http::client::Client;
 
 /// The default of `flatSearchCutoff`.
 const FLAT_SEARCH_CUTOFF: u64 = 40_000;
@@ -49,6 +51,8 @@ pub(crate) struct VectorIndex {
     pub is_lossy: bool,
     /// True if it has a quantizer that learns from the vectors.
     pub needs_training: bool,
+    /// True for a graph that keeps everything in its own log, except quantized vectors.
+    has_own_log: bool,
 }
 
 impl VectorIndex {
@@ -70,6 +74,7 @@ impl VectorIndex {
                 .iter()
                 .any(|it| is_on(&graph[it]) || is_on(&settings["flat"][it]))
                 || graph["maxConnections"].as_u64().is_some_and(|it| it < 16),
+            has_own_log: kind == "hnsw" && !is_on(multi),
             needs_training: kind == "hnsw" && (is_on(&graph["pq"]) || is_on(&graph["sq"])),
         }
     }
@@ -81,6 +86,8 @@ pub(crate) struct Indexes {
     pub vectors: Vec<VectorIndex>,
     /// The properties with coordinates.
     pub geo: Vec<String>,
+    /// The number of shards that hold one tenant.
+    pub shards: u32,
     /// The vectors that a module computes if an object lacks them, with the module.
     pub(super) modules: Vec<(String, String)>,
 }
@@ -101,7 +108,12 @@ impl Indexes {
         };
         let mut geo = definition.properties()?;
         geo.retain(|it| it.data_type == DataType::GeoCoordinates && is_filterable(&it.name));
+        let shards = value["shardingConfig"]["actualCount"].as_u64();
         Ok(Indexes {
+            shards: shards
+                .and_then(|it| u32::try_from(it).ok())
+                .unwrap_or(1)
+                .max(1),
             vectors: names
                 .filter(|it| !without.contains(it))
                 .map(index)
@@ -113,6 +125,14 @@ impl Indexes {
 
     pub fn is_empty(&self) -> bool {
         self.vectors.is_empty() && self.geo.is_empty()
+    }
+
+    /// False if a crash can lose vectors that have left the queue of `ASYNC_INDEXING`, which flushes only the logs of graphs.
+    pub fn are_flushed_by_queue(&self, server: &Client) -> bool {
+        let recovers = Capability::QuantizerRecovery.is_in(server.version());
+        self.vectors
+            .iter()
+            .all(|it| it.has_own_log && (recovers || !it.is_lossy))
     }
 
     /// False if the server replaces the value that is sent by one of its own.

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -15,6 +16,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::api::calls::ObjectRequest;
+use crate::weaviate::checks::replicas::is_replica_down;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::index::doubts::Doubts;
@@ -26,6 +28,8 @@ use crate::weaviate::read::list_page::ListedPage;
 const READS: usize = 4;
 /// After this many rounds in which every object fails, the caller decides when to try again.
 const IDLE_ROUNDS: usize = 3;
+/// The time between two looks at the nodes. None restarts faster.
+const WATCH: Duration = Duration::from_secs(1);
 
 /// Makes the encoded [`Doubts`] durable.
 pub(crate) type SaveDoubts = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync>;
@@ -153,6 +157,59 @@ impl Mender {
     pub fn forget_indexed_again(&self, tenants: &BTreeSet<Tenant>) {
         let keys = &mut self.doubts.lock().indexed_again;
         keys.retain(|key| !tenants.contains(&key.tenant));
+    }
+
+    /// The outages of replicas so far; `None` before the first look at the nodes.
+    pub fn outages(&self) -> Option<u64> {
+        self.doubts.lock().outages.count
+    }
+
+    /// Called when all that the job has written is indexed and flushed.
+    pub fn forget_outages(&self) -> Result<()> {
+        match self.outages() {
+            Some(1..) => self.record(|doubts| doubts.outages.count = Some(0)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The outages until now. Fails with a transient error while a replica of this tenant is down.
+    pub async fn look_at_nodes(&self, tenant: &Tenant) -> Result<u64> {
+        if !self.client.checks_replicas(&self.name) {
+            return Ok(0);
+        }
+        let (members, mut are_up) = (self.client.members().await?, Ok(()));
+        if !members.are_all_up() {
+            are_up = self.client.expect_replicas(&self.name, tenant).await;
+        }
+        let mut doubts = self.doubts.lock();
+        let before = doubts.outages.clone();
+        let count = doubts.outages.look(
+            members.starts(),
+            are_up.as_ref().is_err_and(is_replica_down),
+        );
+        if doubts.outages != before {
+            (self.save)(&doubts.to_bytes()?)?;
+        }
+        are_up.map(|()| count)
+    }
+
+    /// Counts outages during work that may outlast one without failing.
+    pub async fn watching_nodes<T>(
+        &self,
+        tenant: &Tenant,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let watch = async {
+            loop {
+                tokio::time::sleep(WATCH).await;
+                // The look after the work reports what still fails then.
+                _ = self.look_at_nodes(tenant).await;
+            }
+        };
+        tokio::select! {
+            done = Box::pin(work) => done,
+            never = Box::pin(watch) => never,
+        }
     }
 
     /// Ends the doubts about these objects.

@@ -109,7 +109,24 @@ impl Client {
                 Err(error) => break Err(error),
             }
         };
-        match flushed {
+        self.is_flushed(flushed)
+    }
+
+    /// Like [`Client::flush`], for the shards with these stored objects of one tenant.
+    pub(in crate::weaviate) async fn flush_objects(
+        &self,
+        name: &CollectionName,
+        keys: &[Key],
+        shards: u32,
+    ) -> Result<bool> {
+        let enough = keys
+            .len()
+            .min(shards.saturating_mul(IDS_PER_SHARD) as usize);
+        self.is_flushed(self.delete_by_filter(name, &keys[..enough], true).await)
+    }
+
+    fn is_flushed(&self, dry_run: Result<bool>) -> Result<bool> {
+        match dry_run {
             Err(error) if error.reaction() == Reaction::Forbidden => Ok(false),
             Err(error) if is_read_only(error.message()) => Ok(false),
             // A tenant is flushed when it is deactivated.
@@ -222,7 +239,7 @@ impl Client {
         }
     }
 
-    /// The level of a write that every replica must have applied before the next one is sent.
+    /// The level of a write. Below it, the server would not tell if one replica has stored objects and not indexed them.
     pub(in crate::weaviate) fn level_of_all(&self, name: &CollectionName) -> Option<Level> {
         self.checked(name).map(|_| self.highest_level())
     }

@@ -5,14 +5,14 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::error::{Reaction, Result};
+use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Key};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::http::text::clean;
 use crate::weaviate::references::links::{Links, List};
-use crate::weaviate::write::outcomes::{Outcome, StoredResult, of_result};
+use crate::weaviate::write::outcomes::{Outcome, StoredResult, is_passing, of_result};
 
 /// The server's reaction to one property of an object.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,21 +29,22 @@ pub(super) enum Answer {
 /// Errors about a tenant, which concern more than one object.
 const OF_TENANT: [&str; 2] = ["tenant not found", "tenant not active"];
 
-/// The path of an object, followed by `rest`.
-fn path(name: &CollectionName, key: &Key, rest: &str) -> String {
-    let tenant = key.tenant.name().map(|tenant| format!("?tenant={tenant}"));
-    format!(
-        "objects/{name}/{}{rest}{}",
-        key.id,
-        tenant.unwrap_or_default()
-    )
-}
-
 fn body(value: &Value) -> Option<Bytes> {
     Some(Bytes::from(value.to_string()))
 }
 
 impl Client {
+    /// The path of an object at every replica, followed by `rest`.
+    fn path_to_write(&self, name: &CollectionName, key: &Key, rest: &str) -> String {
+        let tenant = key.tenant.name().map(|tenant| format!("?tenant={tenant}"));
+        let path = format!(
+            "objects/{name}/{}{rest}{}",
+            key.id,
+            tenant.unwrap_or_default()
+        );
+        self.at_every_replica(name, path)
+    }
+
     /// Replaces the references of a property, whatever their previous value. Order, duplicates and an empty list are
     /// kept. The server's reply is empty, also after a panic, so only reading back proves the effect.
     pub(super) async fn replace_references(
@@ -52,7 +53,7 @@ impl Client {
         key: &Key,
         list: &List,
     ) -> Result<Answer> {
-        let path = path(name, key, &format!("/references/{}", list.property));
+        let path = self.path_to_write(name, key, &format!("/references/{}", list.property));
         let targets = list.targets.iter();
         let beacons: Value = targets.map(|target| json!({"beacon": target})).collect();
         let reply = self
@@ -72,7 +73,7 @@ impl Client {
         if let Some(tenant) = key.tenant.name() {
             object["tenant"] = tenant.into();
         }
-        let path = path(name, key, "");
+        let path = self.path_to_write(name, key, "");
         let reply = self
             .send(Method::PATCH, &path, body(&object), Patience::Write)
             .await?;
@@ -86,7 +87,7 @@ impl Client {
         key: &Key,
         object: Vec<u8>,
     ) -> Result<Answer> {
-        let (doing, path) = ("replace an object", path(name, key, ""));
+        let (doing, path) = ("replace an object", self.path_to_write(name, key, ""));
         let reply = self
             .send(Method::PUT, &path, Some(object.into()), Patience::Write)
             .await?;
@@ -106,6 +107,9 @@ impl Client {
             _ if OF_TENANT.iter().any(|of| words.contains(of)) => {
                 Err(self.unexpected(doing, reply))
             }
+            _ if is_passing(&words) => Err(Error::transient(format!(
+                "the server cannot {doing} now: {words}"
+            ))),
             _ if words.contains("no object with id") => Ok(Answer::Dangling),
             _ => Ok(Answer::Refused(words)),
         }
@@ -125,7 +129,7 @@ impl Client {
         }
         let references: Vec<Value> = links.iter().flat_map(|links| sent(name, links)).collect();
         let count = references.len();
-        let path = "batch/references";
+        let path = &self.at_every_replica(name, "batch/references".to_owned());
         let reply = self
             .send(
                 Method::POST,

@@ -41,9 +41,9 @@ struct StoredError {
 }
 
 /// Texts for failures that are caused by the state of the server and not by the object, so the batch is retried. Up
-/// to 1.39, a read-only shard reports only its first object as failed, although it stores none. The last three texts
-/// concern a node that cannot be reached or has not loaded its collections yet (1.40).
-const PASSING: [&str; 9] = [
+/// to 1.39, a read-only shard reports only its first object as failed, although it stores none. The last five texts
+/// concern a node that cannot be reached or has just restarted.
+const PASSING: [&str; 11] = [
     "too many open files",
     "store is read-only",
     "cannot reach enough replicas",
@@ -53,6 +53,8 @@ const PASSING: [&str; 9] = [
     "connect: Post \"http",
     "resolve node name \"",
     "local index \"",
+    "\": status code: 503",
+    "request not found",
 ];
 
 /// The server writes these texts before the message of a vectorizer module, or of the service that the module uses.
@@ -185,12 +187,17 @@ pub(in crate::weaviate) fn of_result(result: &StoredResult) -> Result<Outcome> {
     })
 }
 
+/// True if the state of the server has caused a failure, and not the object.
+pub(in crate::weaviate) fn is_passing(reason: &str) -> bool {
+    PASSING.iter().any(|passing| reason.contains(passing))
+}
+
 /// A rejection, or a transient error if the reason may disappear.
 fn rejected(reason: String) -> Result<Outcome> {
     if is_module_busy(&reason) {
         return Ok(Outcome::Postponed(reason));
     }
-    if !PASSING.iter().any(|passing| reason.contains(passing)) {
+    if !is_passing(&reason) {
         return Ok(Outcome::Rejected(reason));
     }
     let message = format!("the server cannot store objects now: {reason}");

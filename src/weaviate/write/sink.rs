@@ -11,6 +11,7 @@ mod batch;
 mod first;
 mod grpc_probe;
 mod repeat;
+mod replicas;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -248,15 +249,10 @@ impl CollectionSink {
         before.is_some_and(|before| accepted > before)
     }
 
-    /// Sends one request. With `at_all`, the server answers only when every replica has applied it.
-    async fn store(
-        &self,
-        request: &mut Request,
-        range: &Range<usize>,
-        at_all: bool,
-    ) -> Result<Vec<Outcome>> {
+    /// Sends one request. The server answers only when every replica has applied it.
+    async fn store(&self, request: &mut Request, range: &Range<usize>) -> Result<Vec<Outcome>> {
         let mut message = request.part(range);
-        let level = self.client.level_of_all(&self.name).filter(|_| at_all);
+        let level = self.client.level_of_all(&self.name);
         let (Language::Grpc, Some(grpc)) = (request.language(), self.client.grpc()) else {
             let reply = self.client.store_at(level, message).await?;
             return of_rest(&reply, range.clone().map(|at| request.key(at)));
@@ -272,7 +268,7 @@ impl CollectionSink {
 
     async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
         let displaced = Box::pin(self.displace(batch, &range)).await?;
-        let outcomes = self.store(&mut batch.request, &range, false).await;
+        let outcomes = self.store(&mut batch.request, &range).await;
         if let Some(error) = outcomes.as_ref().err().filter(|it| it.is_transient()) {
             batch.doubt_range(range.clone());
             batch.displacements = match error.reaction() {
@@ -434,6 +430,7 @@ impl Sink for CollectionSink {
 
     async fn apply(&self, batch: &mut Batch) -> Result<Applied> {
         let mut alone = self.first.wait().await?;
+        Box::pin(self.look_at_replicas(batch)).await?;
         if self.identity.knows_any(&mut batch.request.keys()) {
             self.identity.distrust();
         }
@@ -458,6 +455,8 @@ impl Sink for CollectionSink {
             self.identity.wrote(batch.accepted()).await?;
         }
         Box::pin(self.mend_the_rest(batch)).await?;
+        let flushed = Box::pin(self.flush_replicas(batch)).await;
+        flushed.inspect_err(|_| self.identity.distrust())?;
         if batch.request.language() == Language::Rest && batch.request.len() > 0 {
             let bytes = batch.request.bytes_of(0..batch.request.len());
             self.client

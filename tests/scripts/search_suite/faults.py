@@ -33,14 +33,24 @@ def cut(run):
     return True
 
 
-def crash(run):
-    """SIGKILL of a node. In a cluster it is most often the coordinator."""
-    node = run.rng.choice((1, 1, *run.servers.nodes))
+def crash(run, node=1):
+    """SIGKILL of the node that the program talks to, or of another one."""
     run.servers.processes[node].kill()
     if node == 1:
         run.proxy.cut()
     run.proxy.replies_pass.set()
     run.servers.restart(node, kill=True)
+    return True
+
+
+def crash_replica(run):
+    return crash(run, run.servers.nodes[-1])
+
+
+def crash_unseen(run):
+    """A node is killed after it has finished the write, and is back before the program gets the reply."""
+    time.sleep(run.rng.uniform(0.2, 2))
+    run.servers.restart(run.servers.nodes[-1], kill=True)
     return True
 
 
@@ -93,6 +103,8 @@ FAULTS = {
     "kill": kill,
     "cut": cut,
     "crash": crash,
+    "crash-replica": crash_replica,
+    "crash-unseen": crash_unseen,
     "timeout": timeout,
     "read-only": read_only,
     "memory": memory,

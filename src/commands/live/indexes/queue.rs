@@ -142,12 +142,13 @@ impl IndexCheck<'_> {
         }
     }
 
-    /// Waits for the queue and flushes once more: the server does not flush what a queue adds to a flat index.
-    pub async fn drain_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    /// Like [`IndexCheck::flush`], before and after the queue: the server does not flush what that adds to a flat index.
+    pub async fn drain_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let is_flushed = self.flush(tenants).await?;
         if self.wait_for_queue(tenants).await? {
-            self.flush(tenants).await?;
+            return self.flush(tenants).await;
         }
-        Ok(())
+        Ok(is_flushed)
     }
 
     fn is_overdue(&self, since: Instant) -> bool {
@@ -166,24 +167,33 @@ impl IndexCheck<'_> {
         for_each(tenants, list).await.map(drop)
     }
 
-    /// Makes what the indexes of these tenants have survive a crash of the server.
-    pub async fn flush(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    /// Makes what the indexes of these tenants have survive a crash of the server. False if the server does not allow it.
+    pub async fn flush(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         if self.indexes.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
-        let shards = self.live.definition.value()?["shardingConfig"]["actualCount"].as_u64();
-        let shards = shards.and_then(|it| u32::try_from(it).ok()).unwrap_or(1);
+        let shards = self.indexes.shards;
         let flush = |tenant| {
             let flush = move || Box::pin(self.live.client.flush(&self.live.name, tenant, shards));
             self.live.policy.run("flush the indexes", flush)
         };
-        if for_each(tenants, flush).await?.contains(&false) {
+        let is_refused = for_each(tenants, flush).await?.contains(&false);
+        if is_refused {
             self.note(format!(
                 "the indexes were not flushed, which needs writable shards and the permission delete_data; if the server crashes before the next write, run `elysiactl col check {}`",
                 self.live.name
             ));
         }
-        Ok(())
+        Ok(!is_refused)
+    }
+
+    /// True if a crash can take vectors out of an index although their batch was flushed.
+    pub async fn has_unsafe_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        if self.indexes.are_flushed_by_queue(&self.live.client) {
+            return Ok(false);
+        }
+        let shards = self.shards(tenants).await?;
+        Ok(shards.is_none_or(|all| all.iter().any(|it| it.has_queue)))
     }
 
     pub fn needs_training(&self) -> bool {

@@ -40,6 +40,10 @@ pub struct Batch {
     /// How many more times a displacement may be in vain. A bad link may never carry two batches in a row.
     pub(super) displacements: u8,
     pub(super) mended: usize,
+    /// The outages of replicas before its objects were sent.
+    pub(super) outages: Option<u64>,
+    /// The number of its tenants whose replicas are flushed.
+    pub(super) flushed: usize,
 }
 
 impl Batch {
@@ -61,6 +65,8 @@ impl Batch {
             refused: BTreeSet::new(),
             displacements: DISPLACEMENTS,
             mended: 0,
+            outages: None,
+            flushed: 0,
         }
     }
 
@@ -71,6 +77,16 @@ impl Batch {
 
     pub(super) fn doubt_range(&self, range: Range<usize>) {
         self.doubt(range.map(|at| self.request.key(at).clone()));
+    }
+
+    /// Has the accepted objects sent and indexed again.
+    pub(super) fn reopen(&mut self) {
+        self.doubt(self.accepted());
+        self.doubt(self.second.iter().flat_map(|it| it.accepted()));
+        for outcome in &mut self.settled {
+            outcome.take_if(|it| *it == Outcome::Accepted);
+        }
+        (self.second, self.flushed, self.displacements) = (None, 0, DISPLACEMENTS);
     }
 
     pub(super) fn doubted_in(&self, range: &Range<usize>) -> BTreeSet<Key> {

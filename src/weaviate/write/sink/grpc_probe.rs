@@ -59,6 +59,7 @@ impl CollectionSink {
         let all = batch.request.keys().cloned().collect();
         let mut over_rest = self.over_rest(batch, &all)?;
         over_rest.unreadable = std::mem::take(&mut batch.unreadable);
+        over_rest.outages = batch.outages;
         *batch = over_rest;
         Ok(())
     }

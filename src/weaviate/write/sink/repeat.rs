@@ -42,7 +42,7 @@ impl CollectionSink {
             .await?;
         let (mut nudged, mut displaced) = (self.nudged(mender, batch, &doubted)?, BTreeSet::new());
         for range in nudged.unsettled() {
-            let outcomes = self.store(&mut nudged.request, &range, true).await?;
+            let outcomes = self.store(&mut nudged.request, &range).await?;
             let accepted = range.zip(outcomes).filter(|it| it.1 == Outcome::Accepted);
             displaced.extend(accepted.map(|(at, _)| nudged.request.key(at).clone()));
         }

@@ -1,0 +1,84 @@
+//! Ends a batch only when a crash of any replica can no longer take its objects out of the indexes.
+//!
+//! A write at level ALL fails if a replica fails during it, and is then in doubt like any other. A flush follows, and then
+//! a look at the nodes. If there was an outage since the batch began, all of it is in doubt.
+
+use futures_util::future::try_join_all;
+
+use crate::error::{Error, Result};
+use crate::model::Key;
+use crate::weaviate::index::mender::Mender;
+use crate::weaviate::write::sink::{Batch, CollectionSink};
+
+/// The number of tenants that are flushed at the same time.
+const AT_ONCE: usize = 8;
+
+impl CollectionSink {
+    /// `None` if this batch is not written to several replicas.
+    fn watcher(&self, batch: &Batch) -> Option<&Mender> {
+        let has_replicas = batch.request.len() > 0 && self.client.checks_replicas(&self.name);
+        self.repeats
+            .as_ref()
+            .filter(|_| has_replicas)
+            .map(|it| &*it.mender)
+    }
+
+    /// Called before each attempt. After a failed one, it waits for a replica that is down.
+    pub(super) async fn look_at_replicas(&self, batch: &mut Batch) -> Result<()> {
+        let Some(mender) = self.watcher(batch) else {
+            return Ok(());
+        };
+        let outages = match mender.outages().filter(|_| batch.outages.is_none()) {
+            Some(known) => known,
+            None => mender.look_at_nodes(&batch.request.key(0).tenant).await?,
+        };
+        if batch
+            .outages
+            .replace(outages)
+            .is_some_and(|before| before != outages)
+        {
+            batch.reopen();
+        }
+        Ok(())
+    }
+
+    /// Called when every object has its result.
+    pub(super) async fn flush_replicas(&self, batch: &mut Batch) -> Result<()> {
+        let Some(mender) = self.watcher(batch) else {
+            return Ok(());
+        };
+        let tenant = batch.request.key(0).tenant.clone();
+        mender
+            .watching_nodes(&tenant, self.flush(mender, batch))
+            .await?;
+        if Some(mender.look_at_nodes(&tenant).await?) == batch.outages {
+            return Ok(());
+        }
+        Err(Error::transient(format!(
+            "a node has restarted or was down, so its indexes of `{}` may lack the batch",
+            self.name
+        )))
+    }
+
+    async fn flush(&self, mender: &Mender, batch: &mut Batch) -> Result<()> {
+        let (indexes, mut keys) = (mender.indexes(), batch.accepted());
+        keys.sort();
+        let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
+        // It begins with one, so that a bad link makes progress.
+        let mut at_once = 1;
+        while !indexes.is_empty() && batch.flushed < tenants.len() {
+            let some = tenants[batch.flushed..].iter().take(at_once);
+            let flushes: Vec<_> = some
+                .map(|keys| self.client.flush_objects(&self.name, keys, indexes.shards))
+                .collect();
+            let flushed = try_join_all(flushes).await?;
+            if flushed.contains(&false) {
+                // The last stage of the job makes up for it.
+                break;
+            }
+            batch.flushed += flushed.len();
+            at_once = AT_ONCE.min(at_once * 2);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,106 @@
+//! A replica crashes during a job that has one address, so that no search of the job can see its indexes.
+
+use elysiactl::sandbox::{Fault, Rule, Settings, Store, When, sample_definition};
+use serde_json::json;
+use support::program::{Moment, World};
+
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
+const FLUSH: (&str, &str) = ("DELETE", "/v1/batch/objects");
+const QUEUE: (&str, &str) = ("GET", "/v1/nodes/Copy");
+const RESTORE: &str =
+    "col restore latest --from backups --name Copy --batch-size 10 --workers 1 --resume";
+const COPY: &str = "col copy Article Copy --batch-size 10 --workers 1";
+const ALL_AGAIN: &str = "every written object is indexed again";
+
+/// `Article` with 30 objects on three nodes, and its archive.
+fn cluster(index: &str) -> World {
+    let (store, mut definition) = (Store::cluster(3), sample_definition("Article"));
+    definition["replicationConfig"] = json!({"factor": 3});
+    definition["vectorIndexType"] = index.into();
+    store.create(&definition).unwrap();
+    store.fill("Article", 30, 4, 1);
+    let world = World::over(Settings::default(), store);
+    world.run("col backup Article").with(0);
+    world
+}
+
+fn crash_at(world: &World, number: u64, request: (&str, &str)) {
+    let store = world.store().clone();
+    world.at_request(number, request, move || store.crash(3));
+}
+
+/// Runs the job. True if it has indexed everything again.
+#[track_caller]
+fn finish(world: &World, words: &str) -> bool {
+    let ended = world.run(words).with(0);
+    assert_eq!(world.store().dump("Copy"), world.store().dump("Article"));
+    assert_eq!(world.store().unfindable("Copy"), [], "{ended:#?}");
+    ended.stderr.contains(ALL_AGAIN)
+}
+
+#[test]
+fn only_the_batch_in_flight_is_written_again() {
+    for words in [RESTORE, COPY, &format!("{COPY} --sync")] {
+        for (number, request) in [(2, BATCH), (1, FLUSH), (3, FLUSH)] {
+            let world = cluster("hnsw");
+            crash_at(&world, number, request);
+            assert!(!finish(&world, words));
+            let mut batches = world.writes();
+            batches.retain(|it| it.starts_with("POST /v1/batch/objects"));
+            assert_eq!(batches.len(), 3 + 2, "{words}: {batches:?}");
+        }
+    }
+}
+
+#[test]
+fn a_crash_between_two_attempts_loses_nothing() {
+    let world = cluster("hnsw");
+    world.run_killed(RESTORE, 3, BATCH, Moment::Before);
+    world.store().crash(3);
+    assert!(!finish(&world, RESTORE));
+}
+
+#[test]
+fn a_second_crash_is_noticed_because_the_node_is_down() {
+    let world = cluster("hnsw");
+    let (store, later) = (world.store().clone(), world.store().clone());
+    store.crash(3);
+    let look = ("GET", "/v1/cluster/statistics");
+    world.at_request(1, FLUSH, move || {
+        store.crash(3);
+        store.set_down(3, true);
+    });
+    world.at_request(12, look, move || later.set_down(3, false));
+    assert!(!finish(&world, RESTORE));
+}
+
+#[test]
+fn everything_is_indexed_again_only_if_the_queue_does_not_flush() {
+    for index in ["flat", "hnsw"] {
+        let world = cluster(index);
+        world.store().queue_vectors(10);
+        world.run_killed(RESTORE, 2, QUEUE, Moment::Before);
+        world.store().crash(3);
+        assert_eq!(finish(&world, RESTORE), index == "flat");
+    }
+}
+
+#[test]
+fn a_key_that_may_not_flush_indexes_everything_again_after_a_crash() {
+    for crashes in [false, true] {
+        let world = cluster("hnsw");
+        let refusal = Fault::Status {
+            status: 403,
+            retry_after: None,
+            body: "{}".into(),
+        };
+        world
+            .sandbox
+            .faults()
+            .add(Rule::new(FLUSH.0, FLUSH.1, When::Always, refusal));
+        if crashes {
+            crash_at(&world, 2, BATCH);
+        }
+        assert_eq!(finish(&world, RESTORE), crashes);
+    }
+}
