@@ -200,9 +200,7 @@ impl<'a> IndexStage<'a> {
         };
         let (mut outages, mut mended) = (look().await?, 0);
         loop {
-            let is_flushed = mender
-                .watching_nodes(tenant, check.drain_queue(tenants))
-                .await?;
+            let is_flushed = check.drain_queue(tenants).await?;
             let now = look().await?;
             if std::mem::replace(&mut outages, now) != now {
                 continue;
@@ -211,9 +209,7 @@ impl<'a> IndexStage<'a> {
             if !is_unseen || is_flushed && !check.has_unsafe_queue(tenants).await? {
                 return Ok(());
             }
-            mender
-                .watching_nodes(tenant, self.index_all_again(tenants))
-                .await?;
+            self.index_all_again(tenants).await?;
             mended = outages;
         }
     }
@@ -222,7 +218,7 @@ impl<'a> IndexStage<'a> {
     async fn index_all_again(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let (target, policy) = (self.target, &self.check.live.policy);
         target.session.reporter.event(&Event::Note(&format!(
-            "a node has restarted or was down before its indexes of `{}` were flushed, so every written object is indexed again; with the address of each node (--node-url; --target-node-url for a copy), only the missing ones would be",
+            "a node may have restarted before its indexes of `{}` were flushed, so every written object is indexed again; with the address of each node (--node-url; --target-node-url for a copy), only the missing ones would be",
             target.name
         )));
         let mut keys = InTenants::of(self.written().await?, tenants);

@@ -146,6 +146,11 @@ pub(in crate::sandbox) fn statistics(call: &Call<'_>, host: &str) -> Answer {
     let known: Vec<Value> = members.map(member).collect();
     let node = |number| {
         let mut node = json!({"name": format!("node{number}"), "status": "HEALTHY", "ready": true, "raft": {"latestConfiguration": known}});
+        if !nodes.restarted.is_empty() {
+            let entries = json!((3 + nodes.restarted.len()).to_string());
+            node["raft"]["appliedIndex"] = entries.clone();
+            node["raft"]["commitIndex"] = entries;
+        }
         if nodes.restarted.contains(&number) {
             node["initialLastAppliedIndex"] = 3.into();
         }

@@ -23,8 +23,8 @@ pub(in crate::sandbox) struct Nodes {
     pub down: BTreeSet<usize>,
     /// Nodes that answer and get no writes, like the first one to apply a block.
     pub deaf: BTreeSet<usize>,
-    /// The nodes that have crashed. The server may show a second restart no differently.
-    pub restarted: BTreeSet<usize>,
+    /// The node of each crash so far.
+    pub restarted: Vec<usize>,
     /// For each class and tenant, the objects that were indexed since the last flush.
     pub unflushed: BTreeMap<(String, String), Vec<Uuid>>,
 }

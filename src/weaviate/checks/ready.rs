@@ -56,15 +56,6 @@ impl Client {
         }
     }
 
-    /// Called before the schema is read or changed, because after a failure the server may have been restarted.
-    pub(in crate::weaviate) async fn expect_schema(&self, path: &str) -> Result<()> {
-        let is_of_schema = path.starts_with("schema") || path.starts_with("aliases");
-        match is_of_schema && !self.is_known_ready.load(Ordering::Relaxed) {
-            true => self.expect_ready().await,
-            false => Ok(()),
-        }
-    }
-
     /// Evaluates an error. After a transient error the server may have been restarted. A refusal counts only if the
     /// server is ready.
     pub(in crate::weaviate) async fn believe(&self, error: Error) -> Error {

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::error::{Error, Result};
@@ -114,11 +114,8 @@ impl Client {
 
     /// Fails with a transient error until every node has applied every change of the schema and of shards.
     pub(in crate::weaviate) async fn check_schema_applied(&self) -> Result<()> {
-        let members = self.members().await?.statistics;
-        let newest = members
-            .iter()
-            .filter_map(|it| it.number("commitIndex"))
-            .max();
+        let members = self.members().await?;
+        let (newest, members) = (members.entries(), members.statistics);
         let is_behind =
             |it: &&Member| it.number("appliedIndex") < newest || it.number("fsmPending") > Some(0);
         match members.iter().filter(|it| it.is_there()).find(is_behind) {
@@ -195,22 +192,15 @@ pub(in crate::weaviate) struct Members {
     statistics: Vec<Member>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 struct Member {
     name: Option<String>,
     status: Option<String>,
-    #[serde(default)]
     raft: Value,
-    #[serde(flatten)]
-    start: NodeStart,
-}
-
-/// Differs while a node starts. It also differs afterwards if the schema has changed since the start before.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(in crate::weaviate) struct NodeStart {
     initial_last_applied_index: u64,
     db_loaded: bool,
+    ready: bool,
 }
 
 impl Member {
@@ -244,12 +234,26 @@ impl Members {
         !self.statistics.is_empty() && self.away().is_empty()
     }
 
-    /// The nodes that have answered, by name.
-    pub fn starts(&self) -> Vec<(String, NodeStart)> {
+    /// A node that answers and has not loaded its collections yet.
+    pub fn starting(&self) -> Option<&str> {
+        let mut there = self.statistics.iter().filter(|it| it.is_there());
+        there.find(|it| !it.db_loaded && !it.ready)?.name.as_deref()
+    }
+
+    /// For each node that answers, the last change of the schema before its start, as a place in the cluster's log.
+    pub fn starts(&self) -> Vec<(String, u64)> {
         let there = self.statistics.iter().filter(|it| it.is_there());
         there
-            .filter_map(|it| Some((it.name.clone()?, it.start)))
+            .filter_map(|it| Some((it.name.clone()?, it.initial_last_applied_index)))
             .collect()
+    }
+
+    /// The length of that log.
+    pub fn entries(&self) -> Option<u64> {
+        self.statistics
+            .iter()
+            .filter_map(|it| it.number("commitIndex"))
+            .max()
     }
 
     /// A node that is down for some time is not listed any more, but the other nodes still know that it should exist.

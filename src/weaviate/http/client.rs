@@ -415,9 +415,16 @@ impl Client {
         patience: Patience,
     ) -> Result<Reply> {
         erased(async move {
-            self.expect_schema(path).await?;
+            let is_of_schema = path.starts_with("schema") || path.starts_with("aliases");
+            // After a failure, the server may have been restarted.
+            if is_of_schema && !self.is_known_ready.load(Ordering::Relaxed) {
+                self.expect_ready().await?;
+            }
             if patience == Patience::Write {
                 self.may_write(method == Method::PUT && path.starts_with("schema/"))?;
+                self.shared
+                    .schema_changes
+                    .fetch_add(is_of_schema.into(), Ordering::Relaxed);
             }
             match self.send_at_once(method, path, body, patience).await {
                 Ok(reply) if reply.status.is_client_error() => {

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -21,6 +21,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::index::doubts::Doubts;
 use crate::weaviate::index::kinds::{Index, Indexes};
+use crate::weaviate::index::outages::Sighting;
 use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points};
 use crate::weaviate::read::list_page::ListedPage;
 
@@ -28,8 +29,6 @@ use crate::weaviate::read::list_page::ListedPage;
 const READS: usize = 4;
 /// After this many rounds in which every object fails, the caller decides when to try again.
 const IDLE_ROUNDS: usize = 3;
-/// The time between two looks at the nodes. None restarts faster.
-const WATCH: Duration = Duration::from_secs(1);
 
 /// Makes the encoded [`Doubts`] durable.
 pub(crate) type SaveDoubts = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync>;
@@ -177,39 +176,24 @@ impl Mender {
         if !self.client.checks_replicas(&self.name) {
             return Ok(0);
         }
-        let (members, mut are_up) = (self.client.members().await?, Ok(()));
-        if !members.are_all_up() {
-            are_up = self.client.expect_replicas(&self.name, tenant).await;
-        }
+        let (client, members) = (&self.client, self.client.members().await?);
+        let are_up = match members.starting() {
+            Some(node) => client.lacks(format!("`{node}` is starting")),
+            None if members.are_all_up() => Ok(()),
+            None => client.expect_replicas(&self.name, tenant).await,
+        };
         let mut doubts = self.doubts.lock();
         let before = doubts.outages.clone();
-        let count = doubts.outages.look(
-            members.starts(),
-            are_up.as_ref().is_err_and(is_replica_down),
-        );
+        let count = doubts.outages.add(Sighting {
+            starts: members.starts(),
+            entries: members.entries().unwrap_or(0),
+            own_changes: client.shared.schema_changes.load(Ordering::Relaxed),
+            is_replica_down: are_up.as_ref().is_err_and(is_replica_down),
+        });
         if doubts.outages != before {
             (self.save)(&doubts.to_bytes()?)?;
         }
         are_up.map(|()| count)
-    }
-
-    /// Counts outages during work that may outlast one without failing.
-    pub async fn watching_nodes<T>(
-        &self,
-        tenant: &Tenant,
-        work: impl Future<Output = Result<T>>,
-    ) -> Result<T> {
-        let watch = async {
-            loop {
-                tokio::time::sleep(WATCH).await;
-                // The look after the work reports what still fails then.
-                _ = self.look_at_nodes(tenant).await;
-            }
-        };
-        tokio::select! {
-            done = Box::pin(work) => done,
-            never = Box::pin(watch) => never,
-        }
     }
 
     /// Ends the doubts about these objects.

@@ -61,24 +61,27 @@ fn a_crash_between_two_attempts_loses_nothing() {
 }
 
 #[test]
-fn a_second_crash_is_noticed_because_the_node_is_down() {
+fn a_second_crash_of_a_node_is_noticed_too() {
     let world = cluster("hnsw");
-    let (store, later) = (world.store().clone(), world.store().clone());
-    store.crash(3);
-    let look = ("GET", "/v1/cluster/statistics");
-    world.at_request(1, FLUSH, move || {
-        store.crash(3);
-        store.set_down(3, true);
-    });
-    world.at_request(12, look, move || later.set_down(3, false));
+    world.store().crash(3);
+    crash_at(&world, 1, FLUSH);
     assert!(!finish(&world, RESTORE));
+}
+
+#[test]
+fn batches_are_sent_at_level_all() {
+    let world = cluster("hnsw");
+    finish(&world, RESTORE);
+    let mut batches = world.writes();
+    batches.retain(|it| it.starts_with("POST /v1/batch/objects"));
+    assert_eq!(batches, ["POST /v1/batch/objects?consistency_level=ALL"; 3]);
 }
 
 #[test]
 fn everything_is_indexed_again_only_if_the_queue_does_not_flush() {
     for index in ["flat", "hnsw"] {
         let world = cluster(index);
-        world.store().queue_vectors(10);
+        world.store().queue_vectors(2);
         world.run_killed(RESTORE, 2, QUEUE, Moment::Before);
         world.store().crash(3);
         assert_eq!(finish(&world, RESTORE), index == "flat");

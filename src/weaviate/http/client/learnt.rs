@@ -1,7 +1,7 @@
 //! What a client remembers about its server: which calls it does not support, and which replicas were missing.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -12,6 +12,8 @@ pub(crate) struct SharedFacts {
     /// When the first of them was created.
     pub(in crate::weaviate) began: OnceLock<Instant>,
     pub(in crate::weaviate) may_be_cluster: OnceLock<bool>,
+    /// Their requests to change definitions, tenants, shards or aliases.
+    pub(in crate::weaviate) schema_changes: AtomicU64,
 }
 
 /// What the next client need not ask again, unless a request has failed: the server may have been restarted.

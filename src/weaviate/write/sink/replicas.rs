@@ -47,15 +47,12 @@ impl CollectionSink {
         let Some(mender) = self.watcher(batch) else {
             return Ok(());
         };
-        let tenant = batch.request.key(0).tenant.clone();
-        mender
-            .watching_nodes(&tenant, self.flush(mender, batch))
-            .await?;
-        if Some(mender.look_at_nodes(&tenant).await?) == batch.outages {
+        self.flush(mender, batch).await?;
+        if Some(mender.look_at_nodes(&batch.request.key(0).tenant).await?) == batch.outages {
             return Ok(());
         }
         Err(Error::transient(format!(
-            "a node has restarted or was down, so its indexes of `{}` may lack the batch",
+            "a node may have restarted and lost the batch from its indexes of `{}`",
             self.name
         )))
     }
