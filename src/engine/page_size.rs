@@ -22,6 +22,8 @@ const FAR_MEMORY: u64 = 60 << 20;
 const FAR_REQUEST_BYTES: usize = 2 << 20;
 /// The largest page for such a request. Vectors as decimal text need it.
 const FAR_PAGE_BYTES: usize = 5 << 20;
+/// A page is a mere rest if it has less than this fraction of the wanted objects.
+const REST: usize = 8;
 /// The number of pages in memory per lane that a plan assumes.
 const USUAL_PAGES_PER_LANE: usize = 4;
 /// The ids of a page of this size fit into one journal record.
@@ -72,6 +74,8 @@ pub(super) struct PageSize {
     portion: Portion,
     /// The bytes that arrive within [`PAGE_TIME`]; `None` if the speed does not limit pages.
     timely_bytes: Option<usize>,
+    /// True after a page with only a few objects: the rest of a frame, for which the page before had no room.
+    has_rests: bool,
 }
 
 impl PageSize {
@@ -104,6 +108,7 @@ impl PageSize {
             is_settled: false,
             portion: Portion::default(),
             timely_bytes: None,
+            has_rests: false,
         }
     }
 
@@ -130,6 +135,13 @@ impl PageSize {
     pub fn fit_requests(&mut self, multiple: f64) {
         self.bytes = ((FAR_REQUEST_BYTES as f64 * multiple) as usize)
             .clamp(FAR_REQUEST_BYTES, FAR_PAGE_BYTES);
+        if self.has_rests {
+            // Each would cost a round trip of its own.
+            self.bytes += self.bytes / (REST - 2);
+        }
+        if let Some(average) = self.bytes_per_object {
+            self.saw_size(average);
+        }
     }
 
     pub fn budget(&self) -> Budget {
@@ -167,6 +179,7 @@ impl PageSize {
 
     /// Adapts to the size of the objects in a page.
     pub fn saw(&mut self, page: &Page) {
+        self.has_rests |= (1..self.objects as usize / REST).contains(&page.objects_read());
         match page.objects_read() {
             0 => {}
             objects => self.saw_size(page.bytes / objects),
@@ -329,6 +342,19 @@ mod tests {
             bytes,
             is_last: false,
         }
+    }
+
+    #[test]
+    fn pages_for_a_far_sink_grow_to_take_the_small_rest_of_a_frame() {
+        let mut size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink();
+        let mut next_after = |objects| {
+            size.saw(&page(objects, objects * 4_096));
+            size.fit_requests(2.0);
+            size.budget().objects
+        };
+        assert_eq!(next_after(512), 1_024);
+        assert_eq!(next_after(500), 1_024);
+        assert!((1_124..1_200).contains(&next_after(100)));
     }
 
     #[test]

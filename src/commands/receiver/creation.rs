@@ -70,7 +70,11 @@ impl Target<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("{verb} collection `{}`", self.name),
         });
-        let made = match self.client.collection(&self.name).await? {
+        let made = match self
+            .client
+            .find_target(&self.name, self.rules.merge)
+            .await?
+        {
             Collection::Found(definition) => self.accept(definition).await?,
             _ if self.rules.retried_since.is_some() => {
                 let what = format!("collection `{}` no longer exists", self.name);

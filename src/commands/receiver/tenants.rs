@@ -177,10 +177,11 @@ impl Target<'_> {
     pub async fn counts(&self, definition: &Definition) -> Result<Vec<(Tenant, u64)>> {
         if !definition.has_tenants()? {
             // Without a node that is down, the count would be too low; reading the shards detects that.
-            Incarnation::of(&self.client, &self.name, definition).await?;
+            let shards = Incarnation::of(&self.client, &self.name, definition);
             // GraphQL first: gRPC may reach another server if no object has shown that it is the same one.
             let none = [Tenant::NONE];
-            let counts = self.client.counts_of(&self.name, &none).await?;
+            let counts = self.client.counts_of(&self.name, &none);
+            let (_, counts) = Box::pin(self.client.ask_both(shards, counts)).await?;
             return Ok(none.into_iter().zip(counts).collect());
         }
         let active = active(&self.client.tenants(&self.name).await?);

@@ -358,8 +358,8 @@ impl<'a> RestoreOperation<'a> {
         let policy = self.session.context().policy;
         let find_all = Box::pin(async {
             let mut found = Vec::new();
-            for part in &group.parts {
-                let look = || client.collection(&part.name);
+            for (request, part) in self.requests.iter().zip(&group.parts) {
+                let look = || client.find_target(&part.name, request.merge);
                 found.push(policy.run("find the collection", look).await?);
             }
             Ok(found)

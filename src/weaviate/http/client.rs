@@ -71,8 +71,7 @@ pub struct Client {
     base: reqwest::Url,
     role: Role,
     pub(in crate::weaviate) connection: Connection,
-    reads: Mutex<reqwest::Client>,
-    writes: reqwest::Client,
+    http: Mutex<reqwest::Client>,
     /// The proxy that is used, for display.
     pub(super) proxy: Option<String>,
     pub(in crate::weaviate) key: Arc<RenewableKey>,
@@ -146,15 +145,11 @@ impl Client {
                 && !it.answers.are_doubted.load(Ordering::Relaxed)
         };
         let earlier = earlier.filter(is_sound);
-        let (reads, writes) = match earlier {
-            Some(it) => (it.reads.lock().clone(), it.writes.clone()),
-            None => (connection.http()?, connection.http()?),
-        };
+        let http = earlier.map_or_else(|| connection.http(), |it| Ok(it.http.lock().clone()))?;
         Ok(Client {
             base: connection.base()?,
             role,
-            reads: Mutex::new(reads),
-            writes,
+            http: Mutex::new(http),
             earlier_grpc: earlier
                 .filter(|it| it.has_grpc())
                 .and_then(|it| it.grpc.get().cloned()),
@@ -257,7 +252,7 @@ impl Client {
 
     /// Makes later reads use new connections, which a balancer may lead to another node.
     pub(crate) fn reconnect(&self) -> Result<()> {
-        *self.reads.lock() = self.connection.http()?;
+        *self.http.lock() = self.connection.http()?;
         self.grpc.get().inspect(|grpc| grpc.reconnect());
         Ok(())
     }
@@ -265,6 +260,19 @@ impl Client {
     /// True if every answer so far has shown a long round trip.
     pub(crate) fn is_far(&self) -> bool {
         self.is_met.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
+    }
+
+    /// Two independent questions. A far server gets both at once; a near one gets the second only if the first succeeds.
+    pub(crate) async fn ask_both<A, B>(
+        &self,
+        first: impl Future<Output = Result<A>>,
+        second: impl Future<Output = Result<B>>,
+    ) -> Result<(A, B)> {
+        if !self.is_far() {
+            return Ok((first.await?, second.await?));
+        }
+        let (first, second) = tokio::join!(first, second);
+        Ok((first?, second?))
     }
 
     /// The time since the client was created.
@@ -461,13 +469,13 @@ impl Client {
         body: Option<Bytes>,
         patience: Patience,
     ) -> Result<Reply> {
-        let (http, silence) = if patience == Patience::Write {
-            (self.writes.clone(), self.connection.write_timeout)
+        let silence = if patience == Patience::Write {
+            self.connection.write_timeout
         } else {
-            (self.reads.lock().clone(), self.connection.read_timeout)
+            self.connection.read_timeout
         };
         let url = format!("{}/v1/{path}", self.address());
-        let mut request = http.request(method.clone(), url);
+        let mut request = self.http.lock().request(method.clone(), url);
         if let Some(key) = self.key() {
             request = request.bearer_auth(key);
         }

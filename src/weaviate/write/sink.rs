@@ -436,7 +436,7 @@ impl Sink for CollectionSink {
         }
         self.identity.check_if_stale().await?;
         let _writing = self.identity.writes().read().await;
-        let proven = self.prove_grpc(batch).await;
+        let proven = self.prove_grpc(batch, alone.is_some()).await;
         if let Some(alone) = alone.take_if(|_| self.accepted.load(Ordering::Relaxed) > 0) {
             alone.end();
         }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use elysiactl::sandbox::{Fault, Rule, When};
+use elysiactl::sandbox::{Fault, Rule, When, sample_definition};
 use support::program::World;
 
 use crate::network::calls::CALLS;
@@ -41,4 +41,26 @@ fn a_restore_keeps_eight_batches_in_flight() {
     faults.clear();
     running.wait().with(0);
     world.assert_equal("Wide", "Copy");
+}
+
+#[test]
+fn a_collection_that_exists_or_is_replaced_meanwhile_is_refused() {
+    let world = World::with(30);
+    let far = Relay::far_from(&world.sandbox.url(), Duration::from_millis(20)).url;
+    world.run("col backup Article").with(0);
+    let restore =
+        format!("col restore latest --from backups --url {far} --batch-size 10 --workers 1");
+    let refused = world.run(&restore);
+    assert!(refused.stderr.contains("already exists"), "{refused:#?}");
+
+    let (store, before) = (world.store().clone(), world.store().snapshot());
+    world.at_request(3, ("POST", "/v1/batch/objects"), move || {
+        store.restore(&before);
+        store.create(&sample_definition("Copy")).unwrap();
+    });
+    let ended = world.run(&format!("{restore} --name Copy")).with(7);
+    assert!(
+        ended.stderr.contains("deleted and re-created"),
+        "{ended:#?}"
+    );
 }

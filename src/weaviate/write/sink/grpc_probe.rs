@@ -28,8 +28,8 @@ pub(super) enum GrpcTarget {
 impl CollectionSink {
     /// Before gRPC is used for objects, one object is stored over REST, and gRPC must return it. Until then, two
     /// servers with the same empty collection look the same, and so does a copy. The other lanes wait. A batch that
-    /// proves nothing is sent over REST.
-    pub(super) async fn prove_grpc(&self, batch: &mut Batch) -> Result<()> {
+    /// proves nothing is sent over REST. `is_first` for the first batch of a job.
+    pub(super) async fn prove_grpc(&self, batch: &mut Batch, is_first: bool) -> Result<()> {
         let Some(grpc) = self.client.grpc() else {
             return Ok(());
         };
@@ -37,12 +37,13 @@ impl CollectionSink {
             return Ok(());
         }
         let mut lead = self.grpc_leads.lock().await;
+        let is_empty = is_first && self.repeats.as_ref().is_some_and(|it| it.may_delete);
         let is_hidden = *lead == GrpcTarget::Hidden;
         for index in batch.unsettled().into_iter().rev().flatten().take(PROBES) {
             if is_hidden || matches!(*lead, GrpcTarget::Here | GrpcTarget::Elsewhere(_)) {
                 break;
             }
-            match self.follow_grpc(grpc, batch, index).await? {
+            match self.follow_grpc(grpc, batch, index, is_empty).await? {
                 GrpcTarget::Unknown => {}
                 shown => *lead = shown,
             }
@@ -71,9 +72,15 @@ impl CollectionSink {
         grpc: &Grpc,
         batch: &mut Batch,
         index: usize,
+        is_empty: bool,
     ) -> Result<GrpcTarget> {
         let key = batch.request.key(index).clone();
-        let Some(before) = unless_to_blame(self.client.times(&self.name, &key).await)? else {
+        let before = if is_empty {
+            Ok(None)
+        } else {
+            self.client.times(&self.name, &key).await
+        };
+        let Some(before) = unless_to_blame(before)? else {
             return Ok(GrpcTarget::Unknown);
         };
         let mut alone = self.over_rest(batch, &BTreeSet::from([key.clone()]))?;
