@@ -63,10 +63,14 @@ impl Connections {
             reached: Some(end.reached.clone()),
             ..Server::at(&end.connection)
         };
-        Servers {
-            main: server(&self.main),
-            source: self.source.as_ref().map(server),
+        let (main, mut source) = (server(&self.main), self.source.as_ref().map(server));
+        if let Some(same) = source
+            .as_mut()
+            .filter(|it| it.connection.url == main.connection.url)
+        {
+            same.shared = main.shared.clone();
         }
+        Servers { main, source }
     }
 
     /// Refuses to delete or overwrite a collection that the profile protects now.
