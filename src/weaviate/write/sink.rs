@@ -360,10 +360,10 @@ impl CollectionSink {
     /// The selected objects of a batch, encoded for REST.
     fn over_rest(&self, batch: &Batch, wanted: &BTreeSet<Key>) -> Result<Batch> {
         let mut second = Batch::new(self.request(Language::Rest), batch.lane, batch.seq);
+        (second.pages, second.doubted) = (batch.pages.clone(), batch.doubted.clone());
         if wanted.is_empty() {
             return Ok(second);
         }
-        (second.pages, second.doubted) = (batch.pages.clone(), batch.doubted.clone());
         second.refused = batch.rejected();
         for page in &batch.pages {
             self.write(&mut second, |writer| {

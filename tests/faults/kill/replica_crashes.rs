@@ -107,3 +107,15 @@ fn a_key_that_may_not_flush_indexes_everything_again_after_a_crash() {
         assert_eq!(finish(&world, RESTORE), crashes);
     }
 }
+
+#[test]
+fn a_resumed_merge_mends_a_batch_whose_objects_are_all_equal() {
+    for transport in ["rest", "grpc"] {
+        let world = cluster("hnsw");
+        let merge = format!("{RESTORE} --merge --force --transport {transport}");
+        world.run_killed(&merge, 1, FLUSH, Moment::Before);
+        world.store().crash(3);
+        assert_ne!(world.store().unfindable("Copy"), []);
+        assert!(!finish(&world, &merge));
+    }
+}
