@@ -158,9 +158,10 @@ impl Mender {
         keys.retain(|key| !tenants.contains(&key.tenant));
     }
 
-    /// The outages of replicas so far; `None` before the first look at the nodes.
+    /// The outages of replicas so far; `None` until this run has looked at the nodes.
     pub fn outages(&self) -> Option<u64> {
-        self.doubts.lock().outages.count
+        let outages = &self.doubts.lock().outages;
+        outages.count.filter(|_| outages.is_current)
     }
 
     /// Called when all that the job has written is indexed and flushed.

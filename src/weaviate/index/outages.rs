@@ -23,6 +23,9 @@ pub(super) struct Outages {
     /// The changes of the schema by this process that are among them.
     #[serde(skip)]
     own_changes: u64,
+    /// True once this process has looked.
+    #[serde(skip)]
+    pub is_current: bool,
 }
 
 /// What a look at the nodes has shown.
@@ -52,6 +55,7 @@ impl Outages {
                 .is_some_and(|it| it != start);
         }
         (self.known_entries, self.own_changes) = (known.max(seen.entries), seen.own_changes);
+        self.is_current = true;
         // Nothing was written before the first look.
         let count = self.count.map_or(0, |it| it + u64::from(is_outage));
         *self.count.insert(count)

@@ -29,6 +29,12 @@ fn crash_at(world: &World, number: u64, request: (&str, &str)) {
     world.at_request(number, request, move || store.crash(3));
 }
 
+fn batches(world: &World) -> Vec<String> {
+    let mut writes = world.writes();
+    writes.retain(|it| it.starts_with("POST /v1/batch/objects"));
+    writes
+}
+
 /// Runs the job. True if it has indexed everything again.
 #[track_caller]
 fn finish(world: &World, words: &str) -> bool {
@@ -45,9 +51,7 @@ fn only_the_batch_in_flight_is_written_again() {
             let world = cluster("hnsw");
             crash_at(&world, number, request);
             assert!(!finish(&world, words));
-            let mut batches = world.writes();
-            batches.retain(|it| it.starts_with("POST /v1/batch/objects"));
-            assert_eq!(batches.len(), 3 + 2, "{words}: {batches:?}");
+            assert_eq!(batches(&world).len(), 3 + 2, "{words}");
         }
     }
 }
@@ -57,7 +61,9 @@ fn a_crash_between_two_attempts_loses_nothing() {
     let world = cluster("hnsw");
     world.run_killed(RESTORE, 3, BATCH, Moment::Before);
     world.store().crash(3);
+    let before = batches(&world).len();
     assert!(!finish(&world, RESTORE));
+    assert_eq!(batches(&world).len() - before, 2);
 }
 
 #[test]
@@ -72,9 +78,10 @@ fn a_second_crash_of_a_node_is_noticed_too() {
 fn batches_are_sent_at_level_all() {
     let world = cluster("hnsw");
     finish(&world, RESTORE);
-    let mut batches = world.writes();
-    batches.retain(|it| it.starts_with("POST /v1/batch/objects"));
-    assert_eq!(batches, ["POST /v1/batch/objects?consistency_level=ALL"; 3]);
+    assert_eq!(
+        batches(&world),
+        ["POST /v1/batch/objects?consistency_level=ALL"; 3]
+    );
 }
 
 #[test]
