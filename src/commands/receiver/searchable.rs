@@ -19,7 +19,7 @@ use crate::commands::session::notes::SKIPS_INDEX_WAIT;
 use crate::error::{Error, Reaction, Result};
 use crate::event::Event;
 use crate::model::{Key, ObjectId, Tenant};
-use crate::weaviate::Recognise;
+use crate::weaviate::{Index, Recognise};
 
 /// The number of objects that are indexed again between two checks of the collection.
 const GROUP: usize = 4_000;
@@ -151,6 +151,10 @@ impl<'a> IndexStage<'a> {
             }
         }
         Box::pin(self.drain_every_replica(tenants)).await?;
+        if self.recent.is_none() {
+            // Later, writes may be blocked, and the job only repeats those of applications.
+            self.check.note_writes();
+        }
         let (before, progress) = (self.result.clone(), &target.session.policy.progress);
         let (mut may_repeat, mut rounds) = (true, Rounds::default());
         // Mending can cut other objects off in a graph, so only a round that mends nothing counts.
@@ -304,8 +308,11 @@ impl<'a> IndexStage<'a> {
             let mut around = found.around;
             around.retain(|key| missed.binary_search(key).is_err());
             around.sort();
-            // Another replica has other holes in the same batches.
-            if !check.has_unseen_replicas() {
+            // Another replica has other holes in the same batches. Any update can cut an object off, above all in a geo index.
+            let has_holes = misses
+                .iter()
+                .any(|it| !it.is_cut_off && !matches!(it.index, Index::Geo(_)));
+            if !(has_holes && check.has_unseen_replicas()) {
                 around = check.unreachable(&around).await?;
             }
             self.writer.before_mending(&missed).await?;
@@ -349,6 +356,7 @@ impl<'a> IndexStage<'a> {
             }
         }
         self.writer.write_again(keys).await?;
+        self.check.note_writes();
         self.check.look_again(keys).await
     }
 

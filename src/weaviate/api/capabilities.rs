@@ -91,6 +91,8 @@ pub(crate) enum Capability {
     ShortWriteRetries,
     /// A graph computes a quantized vector again that a crash has lost.
     QuantizerRecovery,
+    /// The geo index keeps its coordinates in memory, and does not drop them every three seconds.
+    GeoCache,
 }
 
 impl Capability {
@@ -110,7 +112,7 @@ impl Capability {
             Self::StopwordPresets | Self::TextAnalyzer | Self::MajorityCount => 37,
             Self::QuantizerRecovery => 38,
             Self::FourBitRotationalQuantization => 39,
-            Self::WholeRepairs | Self::ReplicaStatus | Self::RefusedBatches => 40,
+            Self::WholeRepairs | Self::ReplicaStatus | Self::RefusedBatches | Self::GeoCache => 40,
         };
         (1, minor)
     }
@@ -121,6 +123,7 @@ impl Capability {
             Self::SkipDefaultQuantization => &[((1, 32), 5)],
             Self::TokenizerDictionary => &[((1, 34), 1)],
             Self::QuantizerRecovery => &[((1, 35), 19), ((1, 36), 13), ((1, 37), 2)],
+            Self::GeoCache => &[((1, 38), 10)],
             Self::WholeRepairs => &[((1, 37), 14), ((1, 38), 7), ((1, 39), 0)],
             // 1.39.0 was released before this patch.
             Self::RefusedBatches => &[((1, 38), 10)],

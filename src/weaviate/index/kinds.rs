@@ -1,6 +1,7 @@
 //! The indexes that a definition asks for.
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -133,6 +134,15 @@ impl Indexes {
         self.vectors
             .iter()
             .all(|it| it.has_own_log && (recovers || !it.is_lossy))
+    }
+
+    /// How long after a write searches may still find objects that it has cut off. They pass through replaced
+    /// coordinates until the server drops those from its memory.
+    pub fn settling_time(&self, server: &Client) -> Duration {
+        if self.geo.is_empty() || Capability::GeoCache.is_in(server.version()) {
+            return Duration::ZERO;
+        }
+        Duration::from_millis(3_200)
     }
 
     /// False if the server replaces the value that is sent by one of its own.

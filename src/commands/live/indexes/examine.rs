@@ -66,6 +66,7 @@ impl IndexCheck<'_> {
         are_suspects: bool,
         found: &mut Findings,
     ) -> Result<()> {
+        self.let_settle().await?;
         let expires = self.live.definition.has_ttl()?;
         for page in pages(keys) {
             let (mut stored, before) = (self.read(self.not_shown(page).await?), found.misses.len());

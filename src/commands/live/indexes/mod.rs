@@ -11,7 +11,7 @@ mod searches;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -125,6 +125,8 @@ pub(crate) struct IndexCheck<'a> {
     given_up: Mutex<BTreeSet<(String, Index)>>,
     gaps: Mutex<Gaps>,
     checked: AtomicU64,
+    /// True if objects were written since the last search.
+    is_unsettled: AtomicBool,
 }
 
 impl<'a> IndexCheck<'a> {
@@ -140,6 +142,7 @@ impl<'a> IndexCheck<'a> {
             given_up: Mutex::default(),
             gaps: Mutex::default(),
             checked: AtomicU64::new(0),
+            is_unsettled: AtomicBool::new(false),
             session,
             live,
         })
@@ -153,7 +156,7 @@ impl<'a> IndexCheck<'a> {
     pub fn gaps(&self) -> Gaps {
         let mut gaps = self.gaps.lock().clone();
         if self.checked() > 0 && self.has_unseen_replicas() {
-            let note = "the indexes of the replicas were not checked one by one; that needs the address of every node";
+            let note = "the indexes of the replicas were not checked one by one; `elysiactl col check` does that with a --node-url for each node";
             gaps.notes.insert(note.to_owned());
         }
         gaps
@@ -259,6 +262,7 @@ impl<'a> IndexCheck<'a> {
     pub async fn index_again(&self, mender: &Mender, keys: &[Key]) -> Result<usize> {
         let mut done = 0;
         if !keys.is_empty() {
+            self.note_writes();
             self.say(&format!("index objects of `{}` again", self.live.name));
         }
         for some in keys.chunks(Mender::AT_ONCE) {
@@ -280,6 +284,19 @@ impl<'a> IndexCheck<'a> {
                 .policy
                 .run("index objects again", || mender.resolve(some))
                 .await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the next search wait until it shows the lasting effect of the writes so far.
+    pub fn note_writes(&self) {
+        self.is_unsettled.store(true, Ordering::Relaxed);
+    }
+
+    async fn let_settle(&self) -> Result<()> {
+        let time = self.indexes.settling_time(&self.live.client);
+        if self.is_unsettled.swap(false, Ordering::Relaxed) && !time.is_zero() {
+            self.pause(time).await?;
         }
         Ok(())
     }
