@@ -149,7 +149,8 @@ def sync(run):
     words, extra = ["copy", run.source, run.target, "--sync"], run.kind.object(len(run.objects))
     fill(run, run.source, [*older_objects(run), extra])
     run.output(words)
-    run.servers.write(run.source, run.objects)
+    # With tenants, a source whose objects are all new counts as re-created.
+    run.servers.write(run.source, run.objects[len(run.objects) // 10 :])
     run.servers.call("DELETE", f"objects/{run.source}/{extra['id']}?consistency_level=ALL&tenant={extra['tenant'] or ''}")
     run.finish(words)
     judge(run, is_created=False)
