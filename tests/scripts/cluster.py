@@ -104,7 +104,8 @@ class Cluster:
             "CLUSTER_HOSTNAME": f"node{node}",
             "CLUSTER_ADVERTISE_ADDR": "127.0.0.1",
             "CLUSTER_IN_LOCALHOST": "true",
-            "CLUSTER_JOIN": ",".join(f"127.0.0.1:{self.port(n) + 2}" for n in self.nodes if n != node),
+            # With the node itself, because 1.32 exits if none of these answers.
+            "CLUSTER_JOIN": ",".join(f"127.0.0.1:{self.port(n) + 2}" for n in self.nodes if len(self.nodes) > 1),
             "RAFT_BOOTSTRAP_EXPECT": len(self.nodes),
             "RAFT_JOIN": ",".join(f"node{n}:{self.port(n) + 4}" for n in self.nodes),
             "GRPC_PORT": port + 1,
