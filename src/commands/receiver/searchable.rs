@@ -239,6 +239,14 @@ impl<'a> IndexStage<'a> {
             policy
                 .run("check the collection", || target.guard.check())
                 .await?;
+            if target.rules.merge || !target.is_created()? {
+                // Objects that the job has found equal stay untouched.
+                some = Box::pin(
+                    self.check
+                        .updated_since(&some, target.indexing.mender.watches_since()),
+                )
+                .await?;
+            }
             self.writer.before_mending(&some).await?;
             self.check
                 .index_again(&target.indexing.mender, &some)

@@ -164,6 +164,11 @@ impl Mender {
         outages.count.filter(|_| outages.is_current)
     }
 
+    /// The server's time before the first write to replicas, in Unix milliseconds.
+    pub fn watches_since(&self) -> i64 {
+        self.doubts.lock().outages.since
+    }
+
     /// Called when all that the job has written is indexed and flushed.
     pub fn forget_outages(&self) -> Result<()> {
         match self.outages() {
@@ -185,6 +190,9 @@ impl Mender {
         };
         let mut doubts = self.doubts.lock();
         let before = doubts.outages.clone();
+        if before.count.is_none() {
+            doubts.outages.since = client.time_of_last_reply().unwrap_or(0);
+        }
         let count = doubts.outages.add(Sighting {
             starts: members.starts(),
             entries: members.entries().unwrap_or(0),

@@ -17,6 +17,8 @@ const MANY_ENTRIES: u64 = 64;
 pub(super) struct Outages {
     /// `None` before the first look at the nodes. One outage may count several times.
     pub count: Option<u64>,
+    /// The server's time at the first look, in Unix milliseconds.
+    pub since: i64,
     starts: BTreeMap<String, u64>,
     /// The entries of the log that were seen or that the job has caused.
     known_entries: u64,

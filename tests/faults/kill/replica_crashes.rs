@@ -1,5 +1,7 @@
 //! A replica crashes during a job that has one address, so that no search of the job can see its indexes.
 
+use std::time::Duration;
+
 use elysiactl::sandbox::{Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::json;
 use support::program::{Moment, World};
@@ -125,4 +127,20 @@ fn a_resumed_merge_mends_a_batch_whose_objects_are_all_equal() {
         assert_ne!(world.store().unfindable("Copy"), []);
         assert!(!finish(&world, &merge));
     }
+}
+
+#[test]
+fn a_merge_indexes_only_the_objects_again_that_it_has_written() {
+    let world = cluster("flat");
+    finish(&world, RESTORE);
+    for lost in &world.store().dump("Copy")[..4] {
+        world.store().put("Copy", "", lost.id, None);
+    }
+    world.store().advance_clock(Duration::from_secs(60));
+    world.store().queue_vectors(1);
+    crash_at(&world, 1, QUEUE);
+    assert!(finish(&world, &format!("{RESTORE} --merge --force")));
+    let mut patches = world.writes();
+    patches.retain(|it| it.starts_with("PATCH"));
+    assert_eq!(patches.len(), 2 * 4);
 }

@@ -222,6 +222,23 @@ impl IndexCheck<'_> {
         Ok(misses)
     }
 
+    /// Those of these objects, which must be sorted, that were updated at or after this time of the server.
+    pub async fn updated_since(&self, keys: &[Key], time: i64) -> Result<Vec<Key>> {
+        let mut found = BTreeSet::new();
+        for page in pages(keys) {
+            let mut stored = self.read(page.iter().cloned().collect());
+            while let Some(objects) = stored.next().await? {
+                found.extend(
+                    objects
+                        .into_iter()
+                        .filter(|it| it.updated >= time)
+                        .map(|it| it.key),
+                );
+            }
+        }
+        Ok(Vec::from_iter(found))
+    }
+
     /// Reads these objects of one tenant.
     fn read(&self, wanted: BTreeSet<Key>) -> StoredObjects<'_> {
         let tenant = wanted.first().map(|key| key.tenant.clone());
