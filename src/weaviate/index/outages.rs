@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 /// Among this many entries of the log there is a change of the schema, and not only restarts and elections.
 const MANY_ENTRIES: u64 = 64;
+/// If the log grows more often while every node seems to stay up, others are changing the schema.
+const SUSPICIONS: u8 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Outages {
@@ -20,9 +22,11 @@ pub(super) struct Outages {
     /// The server's time at the first look, in Unix milliseconds.
     pub since: i64,
     starts: BTreeMap<String, u64>,
-    /// The entries of the log that were seen or that the job has caused.
-    known_entries: u64,
-    /// The changes of the schema by this process that are among them.
+    /// The length of the log at the last look.
+    entries: u64,
+    /// How many more times a longer log counts as a restart. After a change of the schema, the starts show it.
+    suspicions: u8,
+    /// The changes of the schema by this process until the last look.
     #[serde(skip)]
     own_changes: u64,
     /// True once this process has looked.
@@ -44,22 +48,27 @@ impl Outages {
     /// Returns the new count.
     pub fn add(&mut self, seen: Sighting) -> u64 {
         let own = seen.own_changes.saturating_sub(self.own_changes);
-        let known = self
-            .count
-            .map_or(0, |_| self.known_entries.saturating_add(own));
-        let mut is_outage = seen.is_replica_down;
+        let has_grown = self.count.is_some() && seen.entries > self.entries.saturating_add(own);
+        let (mut is_certain, mut is_suspected) = (seen.is_replica_down, false);
         for (node, start) in seen.starts {
-            let may_hide_restart = start > 0 && known.saturating_sub(start) < MANY_ENTRIES;
-            is_outage |= may_hide_restart && seen.entries > known;
-            is_outage |= self
+            let is_recent = start > 0 && self.entries.saturating_sub(start) < MANY_ENTRIES;
+            is_suspected |= has_grown && is_recent && self.suspicions > 0;
+            is_certain |= self
                 .starts
                 .insert(node, start)
                 .is_some_and(|it| it != start);
         }
-        (self.known_entries, self.own_changes) = (known.max(seen.entries), seen.own_changes);
+        self.suspicions = match (is_certain, own, self.count) {
+            (true, ..) | (_, 0, None) => SUSPICIONS,
+            (_, 0, _) => self.suspicions - u8::from(is_suspected),
+            _ => 0,
+        };
+        (self.entries, self.own_changes) = (self.entries.max(seen.entries), seen.own_changes);
         self.is_current = true;
         // Nothing was written before the first look.
-        let count = self.count.map_or(0, |it| it + u64::from(is_outage));
+        let count = self
+            .count
+            .map_or(0, |it| it + u64::from(is_certain || is_suspected));
         *self.count.insert(count)
     }
 }
@@ -72,14 +81,19 @@ mod tests {
     fn a_longer_log_counts_only_if_a_restart_may_be_its_cause() {
         let mut outages = Outages::default();
         for (what, (start, entries, own_changes), count) in [
-            ("the first look", (0, 3, 1), 0),
-            ("a change by others", (0, 4, 1), 0),
+            ("the first look, after the creation", (1, 3, 1), 0),
+            ("a change by others", (1, 4, 1), 0),
             ("a restart", (4, 5, 1), 1),
             ("a second restart", (4, 6, 1), 2),
-            ("an own change on its way", (4, 6, 2), 2),
-            ("its arrival", (4, 7, 2), 2),
-            ("many own changes", (4, 107, 102), 2),
-            ("a change by others, long after the start", (4, 108, 102), 2),
+            ("an own change", (4, 7, 2), 2),
+            ("a change by others after that", (4, 8, 2), 2),
+            ("a third restart", (8, 9, 2), 3),
+            ("the first unexplained entry", (8, 10, 2), 4),
+            ("the second", (8, 11, 2), 5),
+            ("the third", (8, 12, 2), 6),
+            ("the fourth", (8, 13, 2), 6),
+            ("a restart in a busy cluster", (13, 100, 2), 7),
+            ("its next change", (13, 101, 2), 7),
         ] {
             let seen = Sighting {
                 starts: vec![("a".into(), start)],

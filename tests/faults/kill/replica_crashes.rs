@@ -71,8 +71,8 @@ fn a_crash_between_two_attempts_loses_nothing() {
 #[test]
 fn a_second_crash_of_a_node_is_noticed_too() {
     let world = cluster("hnsw");
-    world.store().crash(3);
     crash_at(&world, 1, FLUSH);
+    crash_at(&world, 3, FLUSH);
     assert!(!finish(&world, RESTORE));
 }
 
