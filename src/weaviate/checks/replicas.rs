@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -114,17 +115,17 @@ impl Client {
 
     /// Fails with a transient error until every node has applied every change of the schema and of shards.
     pub(in crate::weaviate) async fn check_schema_applied(&self) -> Result<()> {
-        let members = self.members().await?;
-        let (newest, members) = (members.entries(), members.statistics);
-        let is_behind =
-            |it: &&Member| it.number("appliedIndex") < newest || it.number("fsmPending") > Some(0);
-        match members.iter().filter(|it| it.is_there()).find(is_behind) {
-            None => Ok(()),
-            Some(member) => Err(Error::transient(format!(
-                "`{}` has not applied the status of the shards yet",
-                member.name.as_deref().unwrap_or("a node")
-            ))),
+        // Healthy nodes need a moment.
+        let mut pauses = [20, 40, 80, 160, 320].into_iter();
+        while let Some(node) = self.members().await?.behind() {
+            let Some(pause) = pauses.next() else {
+                return Err(Error::transient(format!(
+                    "`{node}` has not applied the status of the shards yet"
+                )));
+            };
+            tokio::time::sleep(Duration::from_millis(pause)).await;
         }
+        Ok(())
     }
 
     /// The names of all members of the cluster; empty if the key may not read them.
@@ -254,6 +255,19 @@ impl Members {
             .iter()
             .filter_map(|it| it.number("commitIndex"))
             .max()
+    }
+
+    /// A node that has not applied all of that log.
+    fn behind(&self) -> Option<&str> {
+        let newest = self.entries();
+        let is_behind =
+            |it: &&Member| it.number("appliedIndex") < newest || it.number("fsmPending") > Some(0);
+        let member = self
+            .statistics
+            .iter()
+            .filter(|it| it.is_there())
+            .find(is_behind)?;
+        Some(member.name.as_deref().unwrap_or("a node"))
     }
 
     /// A node that is down for some time is not listed any more, but the other nodes still know that it should exist.
