@@ -131,6 +131,9 @@ impl Target<'_> {
                 "vectors that the server has not indexed yet: {count}; searches were not checked because of --no-wait-for-index; {check} waits and checks"
             ));
         }
+        if self.client.degraded().is_some() {
+            notes.push(format!("once every node is up and has the objects, {check} with a --node-url for each node shows whether searches find them"));
+        }
         let gaps = found.gaps;
         notes.extend(
             gaps.failures

@@ -23,7 +23,10 @@ impl Target<'_> {
 
     /// Returns once every replica has these objects, which may come in any order. Waits for a node that is down.
     pub async fn spread_all(&self, mut written: impl KeyStream<Error = Error>) -> Result<()> {
-        let doing = "check that every replica has the objects";
+        let doing = &format!(
+            "check that every replica has the objects of `{}`",
+            self.name
+        );
         self.session.reporter.event(&Event::Stage { doing });
         lookup::incarnation(self.session, &self.client, &self.name, &self.definition).await?;
         // The job reports tenants that others have deactivated or deleted.
