@@ -106,10 +106,21 @@ impl Outcome {
 
 /// The objects of a collection.
 pub fn held(store: &Store, name: &str) -> Verdict<Contents> {
+    held_with(store, name, |_| false)
+}
+
+/// The same, where the objects of some tenants may lack their references.
+fn held_with(store: &Store, name: &str, may_lack: impl Fn(&str) -> bool) -> Verdict<Contents> {
     let definition = store.definition(name).unwrap_or_default();
     let has_references = definition["properties"].to_string().contains("parent");
-    let contents = model::contents(store.dump(name), has_references.then_some(name));
-    contents.map_err(|object| Finding::new("an object was never written like this", object))
+    let (unlinked, whole) = store
+        .dump(name)
+        .into_iter()
+        .partition(|it| may_lack(&it.tenant) && !it.properties.contains("parent"));
+    let unknown = |object| Finding::new("an object was never written like this", object);
+    let mut contents = model::contents(whole, has_references.then_some(name)).map_err(unknown)?;
+    contents.extend(model::contents(unlinked, None).map_err(unknown)?);
+    Ok(contents)
 }
 
 /// Without a fault, the commands that run unattended exit with 0, whatever the applications do.
@@ -464,11 +475,19 @@ impl Judge<'_> {
         promise: Promise,
     ) -> Verdict {
         let (store, name) = (self.sites.store(site), &self.task.target);
-        let found = held(store, name)?;
+        // References come in a second pass, which cannot read a deleted tenant. The copy must say so.
+        let is_said = self
+            .outcome
+            .printed
+            .contains("before all objects and references were copied");
+        let is_deleted = |tenant: &str| {
+            is_said && ledger.changed_tenants.contains(tenant) && !tenants.contains_key(tenant)
+        };
+        let found = held_with(store, name, is_deleted)?;
         let explained = ledger.explains(&found, promise);
         explained.map_err(|why| Finding::new("the target is not exact", why))?;
         for node in 1..=3 {
-            let mut replica = held(&store.replica(node), name)?;
+            let mut replica = held_with(&store.replica(node), name, is_deleted)?;
             replica.retain(|key, _| found.contains_key(key));
             model::compare(&found, &replica)
                 .map_err(|why| Finding::new("a replica of the target lacks objects", why))?;

@@ -348,7 +348,7 @@ fn judge_changes(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> V
             changes.deleted_tenants,
             "only in the target",
             "tenant",
-            "deleted from the source in the meantime",
+            "deleted from the source in the meantime, perhaps before all objects and references were copied",
         ),
     ];
     let lacks_objects = changes.total() + changes.uncounted > 0 || changes.has_unread_tenants;
