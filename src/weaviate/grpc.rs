@@ -4,7 +4,11 @@
 //! This module does not retry, with one exception: if the server refuses the key and there is a new one, the
 //! call is repeated once.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+
 use bytes::Bytes;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Result};
@@ -20,6 +24,7 @@ mod network;
 mod pending;
 mod status;
 mod tunnel;
+mod warm_up;
 
 use compression::Link;
 use connection::SharedConnection;
@@ -52,6 +57,8 @@ pub(super) struct Grpc {
     limit: usize,
     buffers: Buffers,
     link: Link,
+    warming: OnceLock<AbortOnDropHandle<()>>,
+    is_fast: Arc<AtomicBool>,
     network: Network,
     /// The proxy that is used, for display.
     proxy: Option<String>,
@@ -137,6 +144,8 @@ impl Grpc {
             limit: believed(limit),
             buffers: Buffers::default(),
             link: Link::default(),
+            warming: OnceLock::new(),
+            is_fast: Arc::default(),
             network,
             proxy: proxy.map(|proxy| proxy.name()),
             tunnel,
@@ -165,18 +174,22 @@ impl Grpc {
     }
 
     fn begin(&self, method: Method, message: Bytes, key: Option<String>) -> Pending {
-        let (http, line) = self.line(method).take();
-        let call = Call {
+        let call = self.call(self.line(method), method, key);
+        Pending::start(self.network.thread(), call, message)
+    }
+
+    fn call(&self, over: &SharedConnection, method: Method, key: Option<String>) -> Call {
+        let (http, line) = over.take();
+        Call {
             http,
             line,
-            patience: self.line(method).patience,
+            patience: over.patience,
             url: format!("{}{}", self.address, method.path()),
             key,
             limit: self.limit,
             buffers: self.buffers.clone(),
             link: self.link.clone(),
-        };
-        Pending::start(self.network.thread(), call, message)
+        }
     }
 
     async fn finish(

@@ -20,6 +20,7 @@ mod retries;
 mod wire;
 mod write;
 
+pub(crate) use api::calls::is_name_taken;
 pub use api::calls::{Collection, Meta, TenantState, TenantStatus};
 pub(crate) use api::capabilities::{Capability, NEWEST_TESTED};
 pub use api::features::{Fitted, Loss, fit_to, version_numbers};

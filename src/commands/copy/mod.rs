@@ -503,6 +503,7 @@ fn member<'a>(
             definition: planned.fitted.definition,
             rules: request.rules(),
             is_maker: AtomicBool::new(false),
+            seen_missing: None,
         },
     })
 }

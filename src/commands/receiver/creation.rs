@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -19,10 +20,14 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
+use crate::sync::erased;
 use crate::weaviate::{
     Collection, Incarnation, SettingDifference, automation, creatable, declining_quantization,
-    definition_holds, split_references,
+    definition_holds, is_name_taken, split_references,
 };
+
+/// For this long, a far server is not asked again whether a name is free. It refuses to create one that is taken.
+const FRESH: Duration = Duration::from_secs(2);
 
 /// The target collection, ready for its tenants.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -58,10 +63,7 @@ impl Target<'_> {
         }
         let mut create = creatable(&self.definition)?.create;
         split_references(&mut create, &existing);
-        self.claim_name()?;
-        self.client.create(&create).await?;
-        self.is_maker.store(true, Ordering::Relaxed);
-        Ok(())
+        self.claim_and_create(&create).await.map(drop)
     }
 
     /// Makes sure that the collection exists and is the job's own, or the one to merge into. Safe to repeat.
@@ -70,19 +72,15 @@ impl Target<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("{verb} collection `{}`", self.name),
         });
-        let made = match self
-            .client
-            .find_target(&self.name, self.rules.merge)
-            .await?
-        {
-            Collection::Found(definition) => self.accept(definition).await?,
+        let (made, incarnation) = match self.find().await? {
+            Collection::Found(definition) => (self.accept(definition).await?, None),
             _ if self.rules.retried_since.is_some() => {
                 let what = format!("collection `{}` no longer exists", self.name);
                 return Err(Error::new(Kind::TargetRefused, what));
             }
             Collection::Alias(_) | Collection::Missing => self.create().await?,
         };
-        self.mark(&made).await?;
+        self.mark(&made, incarnation).await?;
         replicas::keep(self.session, &self.client, &self.folder)?;
         if !self.rules.merge {
             self.folder
@@ -106,6 +104,14 @@ impl Target<'_> {
             before: counts.iter().map(|(_, count)| count).sum(),
             active: counts.into_iter().map(|(tenant, _)| tenant).collect(),
         })
+    }
+
+    async fn find(&self) -> Result<Collection> {
+        let is_fresh = self.seen_missing.is_some_and(|it| it.elapsed() < FRESH);
+        if is_fresh && self.client.is_far() && !self.rules.merge && !self.is_created()? {
+            return Ok(Collection::Missing);
+        }
+        self.client.find_target(&self.name, self.rules.merge).await
     }
 
     /// Accepts an existing collection: the one to merge into, or our own whose creation was not acknowledged.
@@ -138,8 +144,11 @@ impl Target<'_> {
     }
 
     /// Records what identifies the collection while this job writes to it.
-    async fn mark(&self, made: &Definition) -> Result<()> {
-        let now = Incarnation::of(&self.client, &self.name, made).await?;
+    async fn mark(&self, made: &Definition, known: Option<Incarnation>) -> Result<()> {
+        let now = match known {
+            Some(now) => now,
+            None => Incarnation::of(&self.client, &self.name, made).await?,
+        };
         let mut marks = self.guard.marks();
         marks.shards = now.shards;
         marks.definition = Some(made.clone());
@@ -171,15 +180,25 @@ impl Target<'_> {
         }
     }
 
-    async fn create(&self) -> Result<Definition> {
+    async fn create(&self) -> Result<(Definition, Option<Incarnation>)> {
         let creatable = creatable(&self.definition)?;
         for left_out in &creatable.left_out {
             self.session.warn(left_out);
         }
-        self.claim_name()?;
-        self.client.create(&creatable.create).await?;
-        self.is_maker.store(true, Ordering::Relaxed);
-        match self.recreate_completely().await {
+        let stored = self.claim_and_create(&creatable.create).await?;
+        let (client, name) = (&self.client, &self.name);
+        let next_questions = async {
+            let incarnation = Incarnation::of(client, name, &stored);
+            if stored.has_tenants()? {
+                return incarnation.await;
+            }
+            let both = client.ask_ahead(incarnation, client.confirm_grpc(name, &Tenant::NONE));
+            Ok(both.await?.0)
+        };
+        match client
+            .ask_ahead(erased(self.recreate_completely()), erased(next_questions))
+            .await
+        {
             Err(error) if session::is_refusal(&error) => {
                 // This run has just created it, so it may delete it.
                 self.client.delete(&self.name).await?;
@@ -191,14 +210,23 @@ impl Target<'_> {
 
     /// Records the name before the collection is created, so that after a lost reply an empty collection counts as
     /// ours.
-    fn claim_name(&self) -> Result<()> {
+    async fn claim_and_create(&self, definition: &serde_json::Value) -> Result<Definition> {
+        let is_first_attempt = !self.is_created()?;
         self.folder
             .save_obligation(&Obligation::CreatedCollection {
                 url: self.client.address().to_owned(),
                 name: self.name.to_string(),
                 shards: Vec::new(),
             })?;
-        self.owe_automation(&automation(&self.definition)?)
+        self.owe_automation(&automation(&self.definition)?)?;
+        match self.client.create(definition).await {
+            Err(error) if is_first_attempt && is_name_taken(&error) => {
+                // Somebody else was quicker. A later run must not take their collection for ours.
+                self.release()?;
+                Err(error.with_hint(self.rules.words.new))
+            }
+            created => created.inspect(|_| self.is_maker.store(true, Ordering::Relaxed)),
+        }
     }
 
     /// Removes the empty collection that this job created, if the job was refused before its first committed batch.

@@ -25,6 +25,16 @@ impl Target<'_> {
 
     /// Records what identifies the collection if the same job is requested again.
     pub async fn remember_what_is_left(&self) -> Result<()> {
+        // After its count, a job changes only tenants and their settings.
+        if let Marks {
+            definition: Some(known),
+            left: Some(_),
+            ..
+        } = self.guard.marks()
+            && !known.has_tenants()?
+        {
+            return Ok(());
+        }
         let Collection::Found(definition) = self.client.collection(&self.name).await? else {
             return Ok(());
         };

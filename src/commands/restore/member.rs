@@ -32,6 +32,7 @@ use crate::format::Shape;
 use crate::job;
 use crate::job::{Job, Lane};
 use crate::model::{Renames, Tenant};
+use crate::sync::erased;
 use crate::weaviate::{
     Collection, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus, with_names,
 };
@@ -211,13 +212,26 @@ impl Member<'_> {
     /// Checks that it is still the same collection, and counts the objects of each tenant.
     pub async fn count(&self, facts: &mut MemberFacts) -> Result<()> {
         let target = &self.target;
-        target.guard.check().await?;
+        let early = async {
+            // Tenants may have to be deactivated first.
+            if target.definition.has_tenants()? {
+                return Ok(None);
+            }
+            target.count_what_is_left().await.map(Some)
+        };
+        let ((), early) = target
+            .client
+            .ask_both(target.guard.check(), erased(early))
+            .await?;
         replicas::keep(self.session, &target.client, &target.folder)?;
         let mut inactive = Vec::from_iter(target.inactive_tenants().await?);
         if self.is_without_objects() {
             inactive.clear();
         }
-        let mut counts = BTreeMap::from_iter(target.count_what_is_left().await?);
+        let mut counts = BTreeMap::from_iter(match early {
+            Some(counts) => counts,
+            None => target.count_what_is_left().await?,
+        });
         counts.extend(target.count_inactive(&inactive).await?);
         lookup::warn_of_slow_counts(self.session, &target.client);
         let restored = archived_tenants(&self.archive, &facts.taken()?.selection)?;

@@ -27,6 +27,7 @@ mod verb;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Instant;
 
 use tokio::sync::OnceCell;
 
@@ -143,6 +144,10 @@ pub(super) struct ArchivePlan {
     /// The new names of all collections that are restored together.
     renames: Renames,
     there: Collection,
+    /// When that was seen.
+    looked: Instant,
+    /// True if the key has shown already that it may read the objects.
+    is_known_readable: bool,
     /// The part of the archive that is restored, as far as it is known without reading it.
     selection: Selection,
     /// What the archive contains, once it was read.
@@ -192,7 +197,7 @@ impl ArchivePlan {
         if self.wanted.definition.has_tenants()? {
             lookup::check_sees_all_tenants(session, client, name, &request.tenants).await?;
         }
-        if !request.skip_data && request.tenants.is_empty() {
+        if !request.skip_data && request.tenants.is_empty() && !self.is_known_readable {
             let (policy, look) = (session.context().policy, || {
                 client.check_reads_objects(name)
             });
@@ -360,14 +365,19 @@ impl<'a> RestoreOperation<'a> {
             let mut found = Vec::new();
             for (request, part) in self.requests.iter().zip(&group.parts) {
                 let look = || client.find_target(&part.name, request.merge);
-                found.push(policy.run("find the collection", look).await?);
+                let look = policy.run("find the collection", look);
+                found.push(
+                    client
+                        .ask_ahead(look, client.check_reads_objects(&part.name))
+                        .await?,
+                );
             }
             Ok(found)
         });
         let (version, found) =
             lookup::version_and_grpc_beside(self.session, client, find_all).await?;
         let (mut all, parts) = (Vec::new(), self.requests.iter().zip(&group.parts));
-        for (member, ((request, part), there)) in (0..).zip(parts.zip(found)) {
+        for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
             let part = part.completed(request, &there)?;
             let mut fitted = to_server(&part.wanted.definition, &version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
@@ -392,6 +402,8 @@ impl<'a> RestoreOperation<'a> {
                 name: part.name,
                 wanted: part.wanted,
                 there,
+                looked: Instant::now(),
+                is_known_readable: readable.is_some(),
             });
         }
         group::check_has_tenants(&all)?;
@@ -611,6 +623,8 @@ impl Operation for RestoreOperation<'_> {
             .map(|planned| planned.name.as_str())
             .collect();
         let subject = subject_of(&names);
+        self.client
+            .expect_writes(at_work(&group).map(ArchivePlan::expected).sum());
         let verb = verb(session, group, &claimed)?;
         let job = WithAccess {
             verb: &verb,
@@ -683,6 +697,8 @@ fn verb<'a>(
                 definition: planned.fitted.definition,
                 rules,
                 is_maker: AtomicBool::new(false),
+                seen_missing: matches!(planned.there, Collection::Missing)
+                    .then_some(planned.looked),
             },
         });
     }

@@ -177,27 +177,6 @@ impl Client {
         })
     }
 
-    /// Like [`Client::collection`], for a job that writes. That it is missing counts only from a server that is ready, so a
-    /// far one gets both questions at once, unless the job expects it.
-    pub(crate) async fn find_target(
-        &self,
-        name: &CollectionName,
-        is_expected: bool,
-    ) -> Result<Collection> {
-        if self.is_far() && !is_expected {
-            let path = format!("schema/{name}");
-            let look = self.exchange(&Method::GET, &path, None, Patience::Read);
-            match Box::pin(self.ask_both(look, self.expect_ready())).await {
-                Ok((reply, ())) if reply.status == StatusCode::NOT_FOUND => {
-                    return Ok(Collection::Missing);
-                }
-                Ok(_) => {}
-                Err(error) => return Err(self.believe(error).await),
-            }
-        }
-        self.collection(name).await
-    }
-
     /// The definitions of all collections, sorted by name.
     pub async fn collections(&self) -> Result<Vec<Definition>> {
         #[derive(Deserialize)]
@@ -471,6 +450,11 @@ impl Client {
         self.replicated.learn(&definition)?;
         Ok(definition)
     }
+}
+
+/// True if [`Client::create`] was refused because a collection or an alias has the name.
+pub(crate) fn is_name_taken(error: &Error) -> bool {
+    !error.is_transient() && error.message().contains("already exists")
 }
 
 /// A request for one object over REST.

@@ -25,8 +25,10 @@ use crate::weaviate::http::transfer::Transfer;
 use crate::weaviate::replicas::options::Replicas;
 use crate::weaviate::replicas::state::ReplicatedCollections;
 
+mod far;
 pub(in crate::weaviate) mod learnt;
 
+use far::FAR;
 use learnt::{Answers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
@@ -59,9 +61,6 @@ const LONGEST_WORD: usize = 32 << 20;
 pub(in crate::weaviate) const LONGEST_PROBE: usize = 256 << 10;
 /// The maximum size of a refusal. Only its text matters, which is at the start.
 const REFUSAL_LIMIT: usize = 64 << 10;
-
-/// A server whose quickest answer takes longer than this is far away.
-const FAR: Duration = Duration::from_millis(30);
 
 /// Asked before each write. Fails with [`Kind::Locked`] if this process may not write any more.
 pub(crate) type Gate = Arc<dyn Fn() -> Result<()> + Send + Sync>;
@@ -104,6 +103,8 @@ pub struct Client {
     created: Instant,
     /// True after an answer that only a near server gives so quickly.
     is_near: AtomicBool,
+    /// When [`Client::expect_checks`] has last opened connections.
+    connections_opened: Mutex<Instant>,
     pub(in crate::weaviate) shared: Arc<SharedFacts>,
     /// False at the start and after each transient failure.
     pub(in crate::weaviate) is_known_ready: AtomicBool,
@@ -170,6 +171,7 @@ impl Client {
             version: Mutex::default(),
             first_reply: OnceLock::new(),
             created: Instant::now(),
+            connections_opened: Mutex::new(Instant::now()),
             is_near: AtomicBool::new(earlier.is_some_and(|it| !it.is_far())),
             shared: Arc::default(),
             is_confirmed: AtomicBool::new(false),
@@ -255,24 +257,6 @@ impl Client {
         *self.http.lock() = self.connection.http()?;
         self.grpc.get().inspect(|grpc| grpc.reconnect());
         Ok(())
-    }
-
-    /// True if every answer so far has shown a long round trip.
-    pub(crate) fn is_far(&self) -> bool {
-        self.is_met.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
-    }
-
-    /// Two independent questions. A far server gets both at once; a near one gets the second only if the first succeeds.
-    pub(crate) async fn ask_both<A, B>(
-        &self,
-        first: impl Future<Output = Result<A>>,
-        second: impl Future<Output = Result<B>>,
-    ) -> Result<(A, B)> {
-        if !self.is_far() {
-            return Ok((first.await?, second.await?));
-        }
-        let (first, second) = tokio::join!(first, second);
-        Ok((first?, second?))
     }
 
     /// The time since the client was created.

@@ -26,6 +26,8 @@ pub enum Transport {
 const STREAM_WINDOW: u32 = 16 << 20;
 /// The receive window of all replies on a connection together, in bytes.
 const CONNECTION_WINDOW: u32 = 64 << 20;
+/// How long an unused connection for REST is kept. The server closes it after 10 s.
+pub(super) const IDLE: Duration = Duration::from_secs(8);
 
 /// The address of a server and all connection settings. Secrets are printed as `[REDACTED]`.
 #[derive(Clone, Debug)]
@@ -140,9 +142,8 @@ impl Connection {
 
     /// An HTTP client with the certificates and headers of this connection.
     pub(in crate::weaviate) fn http(&self) -> Result<reqwest::Client> {
-        // The server closes idle connections after 10 s.
         let builder = self.builder(&self.url, &[b"h2", b"http/1.1"])?;
-        self.build(builder.pool_idle_timeout(Duration::from_secs(8)))
+        self.build(builder.pool_idle_timeout(IDLE))
     }
 
     /// Like [`Connection::http`], but uses HTTP/2 from the start, with receive windows that fit pages. If a local

@@ -1,0 +1,106 @@
+//! Saves round trips to a far server. A near one gets its requests in turn, over one connection.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use reqwest::{Method, StatusCode};
+
+use super::Client;
+use crate::error::Result;
+use crate::model::CollectionName;
+use crate::sync::erased;
+use crate::weaviate::api::calls::Collection;
+use crate::weaviate::http::connection::{IDLE, Patience};
+
+/// A server whose quickest answer takes longer than this is far away.
+pub(super) const FAR: Duration = Duration::from_millis(30);
+/// For fewer objects, wider connections are not worth their padding.
+const MANY_OBJECTS: u64 = 20_000;
+/// The most questions that the last checks of a job ask at once.
+const QUESTIONS_AT_ONCE: usize = 4;
+
+impl Client {
+    /// True if every answer so far has shown a long round trip.
+    pub(crate) fn is_far(&self) -> bool {
+        self.is_met.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
+    }
+
+    /// Two independent questions. A far server gets both at once; a near one gets the second only if the first succeeds.
+    pub(crate) async fn ask_both<A, B>(
+        &self,
+        first: impl Future<Output = Result<A>>,
+        second: impl Future<Output = Result<B>>,
+    ) -> Result<(A, B)> {
+        if !self.is_far() {
+            return Ok((first.await?, second.await?));
+        }
+        let (first, second) = tokio::join!(first, second);
+        Ok((first?, second?))
+    }
+
+    /// Does `work`, and asks a far server meanwhile what is needed later. Without an answer, the caller asks when it is
+    /// due: the server is near, the question has failed, or the work has changed the schema.
+    pub(crate) async fn ask_ahead<A, B>(
+        &self,
+        work: impl Future<Output = Result<A>>,
+        question: impl Future<Output = Result<B>>,
+    ) -> Result<(A, Option<B>)> {
+        if !self.is_far() {
+            return Ok((work.await?, None));
+        }
+        let changes = || self.shared.schema_changes.load(Ordering::Relaxed);
+        let before = changes();
+        let (done, answer) = tokio::try_join!(work, async { Ok(question.await.ok()) })?;
+        Ok((done, answer.filter(|_| changes() == before)))
+    }
+
+    /// Like [`Client::collection`], for a job that writes. That it is missing counts only from a server that is ready, so a
+    /// far one gets both questions at once, unless the job expects it.
+    pub(crate) async fn find_target(
+        &self,
+        name: &CollectionName,
+        is_expected: bool,
+    ) -> Result<Collection> {
+        if self.is_far() && !is_expected {
+            let path = format!("schema/{name}");
+            let look = self.exchange(&Method::GET, &path, None, Patience::Read);
+            match erased(self.ask_both(look, self.expect_ready())).await {
+                Ok((reply, ())) if reply.status == StatusCode::NOT_FOUND => {
+                    return Ok(Collection::Missing);
+                }
+                Ok(_) => {}
+                Err(error) => return Err(self.believe(error).await),
+            }
+        }
+        self.collection(name).await
+    }
+
+    /// Prepares in the background for writing this many objects.
+    pub(crate) fn expect_writes(&self, objects: u64) {
+        if let Some(grpc) = self
+            .grpc
+            .get()
+            .filter(|_| self.is_far() && objects >= MANY_OBJECTS)
+        {
+            grpc.warm_up();
+        }
+    }
+
+    /// Opens connections in the background for the checks at the end. Those of the start are closed by now.
+    pub(in crate::weaviate) fn expect_checks(self: &Arc<Self>) {
+        let mut opened = self.connections_opened.lock();
+        if !self.is_far() || opened.elapsed() < IDLE / 2 {
+            return;
+        }
+        *opened = Instant::now();
+        for client in std::iter::repeat_n(self.clone(), QUESTIONS_AT_ONCE) {
+            tokio::spawn(async move {
+                let asked =
+                    client.exchange(&Method::GET, ".well-known/ready", None, Patience::Read);
+                // The checks connect again if they must.
+                drop(asked.await);
+            });
+        }
+    }
+}
