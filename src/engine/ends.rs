@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use crate::engine::Context;
 use crate::engine::committer::Committer;
 use crate::engine::lanes::walk_all;
-use crate::engine::page_size;
+use crate::engine::page_size::FarSource;
 use crate::engine::shared::Shared;
 use crate::error::Result;
 use crate::job::{Bounds, Job, Member};
@@ -20,7 +20,7 @@ use crate::pipe::{Sink, Source};
 /// A source and a sink.
 pub struct Ends {
     pair: Box<dyn Pair>,
-    far_workers: Option<usize>,
+    far: Option<FarSource>,
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
 }
@@ -30,7 +30,7 @@ impl Ends {
     pub fn new<S: Source, K: Sink>(source: S, sink: K) -> Self {
         Ends {
             pair: Box::new((Arc::new(source), Arc::new(sink))),
-            far_workers: None,
+            far: None,
             expected: None,
             lanes: None,
         }
@@ -50,12 +50,10 @@ impl Ends {
         Ends { lanes, ..self }
     }
 
-    /// Says whether the sink is far away. It then needs as many batches in flight as memory allows, of which the source
-    /// needs `source_bytes` for each lane.
-    pub(crate) fn across(self, is_far: bool, source_bytes: u64) -> Self {
-        let far_workers = is_far.then(|| page_size::far_workers(source_bytes));
+    /// Says whether the sink is far away. It then needs as many batches in flight as memory allows.
+    pub(crate) fn across(self, is_far: bool, source: FarSource) -> Self {
         Ends {
-            far_workers,
+            far: is_far.then_some(source),
             ..self
         }
     }
@@ -81,8 +79,7 @@ impl Ends {
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
     ) -> BoxFuture<'a, Result<()>> {
-        self.pair
-            .walk(context, committer, ids, job, self.far_workers)
+        self.pair.walk(context, committer, ids, job, self.far)
     }
 }
 
@@ -95,7 +92,7 @@ trait Pair: Send + Sync {
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
-        far_workers: Option<usize>,
+        far: Option<FarSource>,
     ) -> BoxFuture<'a, Result<()>>;
 }
 
@@ -114,10 +111,10 @@ impl<S: Source, K: Sink> Pair for (Arc<S>, Arc<K>) {
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
-        far_workers: Option<usize>,
+        far: Option<FarSource>,
     ) -> BoxFuture<'a, Result<()>> {
         let ends = (self.0.clone(), self.1.clone());
-        let shared = Shared::new(ends, context, committer, ids, job, far_workers);
+        let shared = Shared::new(ends, context, committer, ids, job, far);
         Box::pin(walk_all(Arc::new(shared)))
     }
 }

@@ -28,7 +28,7 @@ pub use committer::Committer;
 pub use context::Context;
 pub use ends::Ends;
 pub use memory::Memory;
-pub(crate) use page_size::RateLimiter;
+pub(crate) use page_size::{FarSource, RateLimiter};
 pub use page_size::{usual_batch, usual_page};
 pub use run::run;
 pub(crate) use run::run_part;

@@ -16,8 +16,8 @@ pub(super) const PAGE_BYTES: usize = 4 << 20;
 /// The most workers of a far sink. Their requests are five times what 100 Mbit/s carry in 250 ms, because each also
 /// waits for the server's flow control and for its work.
 const FAR_WORKERS: u64 = 8;
-/// The memory of all these workers.
-const FAR_MEMORY: u64 = 60 << 20;
+/// The memory of all these workers: half of the lowest --max-memory at which they are added.
+const FAR_MEMORY: u64 = 2 * BYTES_IN_FLIGHT as u64;
 /// The request for a far sink.
 const FAR_REQUEST_BYTES: usize = 2 << 20;
 /// The largest page for such a request. Vectors as decimal text need it.
@@ -48,12 +48,30 @@ pub(super) fn is_limited_by_memory(tuning: &Tuning) -> bool {
     in_flight(tuning) < BYTES_IN_FLIGHT
 }
 
-/// The workers of a far sink. Each holds a request, and `source_bytes` or at least a page in the source.
-pub(super) fn far_workers(source_bytes: u64) -> usize {
-    let each = source_bytes
-        .max(PAGE_BYTES as u64)
-        .saturating_add(FAR_REQUEST_BYTES as u64);
-    (FAR_MEMORY / each).min(FAR_WORKERS) as usize
+/// What a pass to a far sink knows about its source.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FarSource {
+    /// The memory that it needs for each lane.
+    pub bytes_per_lane: u64,
+    /// True if its pages hold vectors as decimal text, and so are much larger than their requests.
+    pub is_decimal: bool,
+}
+
+impl FarSource {
+    /// A source that needs only its pages.
+    pub const PAGES: FarSource = FarSource {
+        bytes_per_lane: PAGE_BYTES as u64,
+        is_decimal: false,
+    };
+
+    /// Each worker holds a request, and at least a page in the source.
+    pub(super) fn workers(self) -> usize {
+        let each = self
+            .bytes_per_lane
+            .max(PAGE_BYTES as u64)
+            .saturating_add(FAR_REQUEST_BYTES as u64);
+        (FAR_MEMORY / each).min(FAR_WORKERS) as usize
+    }
 }
 
 /// The size of the next page of one lane.
@@ -122,11 +140,15 @@ impl PageSize {
     }
 
     /// For a far sink, only pages in flight help. So they get the memory of those that would be read ahead.
-    pub fn for_far_sink(self) -> Self {
+    pub fn for_far_sink(self, source: FarSource) -> Self {
         PageSize {
             ahead: 0,
             min_objects: 1,
-            bytes: FAR_REQUEST_BYTES,
+            bytes: if source.is_decimal {
+                FAR_PAGE_BYTES
+            } else {
+                FAR_REQUEST_BYTES
+            },
             ..self
         }
     }
@@ -346,7 +368,8 @@ mod tests {
 
     #[test]
     fn pages_for_a_far_sink_grow_to_take_the_small_rest_of_a_frame() {
-        let mut size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink();
+        let mut size =
+            PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink(FarSource::PAGES);
         let mut next_after = |objects| {
             size.saw(&page(objects, objects * 4_096));
             size.fit_requests(2.0);
@@ -355,6 +378,16 @@ mod tests {
         assert_eq!(next_after(512), 1_024);
         assert_eq!(next_after(500), 1_024);
         assert!((1_124..1_200).contains(&next_after(100)));
+    }
+
+    #[test]
+    fn the_first_page_of_decimal_text_for_a_far_sink_fills_a_request() {
+        let source = FarSource {
+            bytes_per_lane: 7 << 20,
+            is_decimal: true,
+        };
+        let size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink(source);
+        assert_eq!((source.workers(), size.budget().bytes), (8, 5 << 20));
     }
 
     #[test]

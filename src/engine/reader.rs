@@ -67,7 +67,9 @@ async fn read_all<S: Source, K: Sink>(
     while let Ok(place) = sender.reserve().await {
         if size.ahead == 0 {
             wanted.notified().await;
-            size.fit_requests(*shared.page_multiple.lock());
+            if let Some(multiple) = *shared.page_multiple.lock() {
+                size.fit_requests(multiple);
+            }
         }
         // The following page may be requested ahead if there is a place for it.
         let prefetch_next =

@@ -13,7 +13,7 @@ use crate::engine::Context;
 use crate::engine::committer::Committer;
 use crate::engine::memory::Memory;
 use crate::engine::page_size;
-use crate::engine::page_size::{PageSize, RateLimiter};
+use crate::engine::page_size::{FarSource, PageSize, RateLimiter};
 use crate::event::{Event, Load};
 use crate::job::{Job, Lane, Tuning};
 use crate::journal::KeptIds;
@@ -37,7 +37,7 @@ pub(super) struct Shared<S: Source, K: Sink> {
     /// The page size after the last page of any lane. A new lane starts with it.
     size: Mutex<PageSize>,
     /// The bytes of the pages of the last batch, divided by those that the sink made of them.
-    pub page_multiple: Mutex<f64>,
+    pub page_multiple: Mutex<Option<f64>>,
     /// Cancelled when no new work may start, because of a signal or because a lane failed.
     pub halt: CancellationToken,
     pub workers: AtomicUsize,
@@ -81,7 +81,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
         committer: &Committer,
         ids: &Arc<KeptIds>,
         job: &Job,
-        far_workers: Option<usize>,
+        far: Option<FarSource>,
     ) -> Self {
         let total = job.expected;
         let workers = workers::<K>(context, total);
@@ -89,8 +89,8 @@ impl<S: Source, K: Sink> Shared<S, K> {
         let may_add = workers > 1
             && context.tuning.workers.is_none()
             && !page_size::is_limited_by_memory(&context.tuning);
-        let (workers, size) = match far_workers {
-            Some(far) if may_add => (far.max(workers), size.for_far_sink()),
+        let (workers, size) = match far {
+            Some(far) if may_add => (far.workers().max(workers), size.for_far_sink(far)),
             _ => (workers, size),
         };
         if page_size::is_limited_by_memory(&context.tuning) {
@@ -105,7 +105,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
             ids: ids.clone(),
             rate_limiter: RateLimiter::new(&context.tuning),
             size: Mutex::new(size),
-            page_multiple: Mutex::new(1.0),
+            page_multiple: Mutex::default(),
             halt: context.stop.token().child_token(),
             context: context.clone(),
             workers: AtomicUsize::new(workers),

@@ -235,7 +235,7 @@ async fn apply<S: Source, K: Sink>(
         took: gathered.began.elapsed(),
     });
     let mut receipt = applied.receipt;
-    *shared.page_multiple.lock() = gathered.bytes as f64 / receipt.bytes.max(1) as f64;
+    *shared.page_multiple.lock() = Some(gathered.bytes as f64 / receipt.bytes.max(1) as f64);
     receipt.written = gathered.written(&applied.rejects, &applied.left);
     lane.objects += u64::from(receipt.written.count());
     let Gathered { keys, end, .. } = gathered;

@@ -48,6 +48,12 @@ impl Archive {
         frames.map(with_page).max().unwrap_or(ASSUMED_UNIT + PAGE)
     }
 
+    /// True for a document of this program that holds vectors.
+    pub(crate) fn has_decimal_vectors(&self) -> bool {
+        let first = self.0.frame(0);
+        self.header().options.vectors && first.is_some_and(|it| it.path.is_empty())
+    }
+
     /// The archive as a source, with new lanes.
     pub fn source(&self) -> ArchiveSource {
         ArchiveSource {

@@ -15,7 +15,7 @@ use crate::commands::live::tenants::sink::ActivatingSink;
 use crate::commands::receiver::{Finished, dependents};
 use crate::commands::session::rejects::{self, SameReason};
 use crate::commands::session::{Session, add_to_report};
-use crate::engine::{Ends, Stage as _, Verb};
+use crate::engine::{Ends, FarSource, Stage as _, Verb};
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Job, Pass, Summary, Tally, Verdict};
@@ -319,7 +319,7 @@ impl Verb for Copy<'_> {
             let is_far = open.iter().any(|(member, _)| member.target.client.is_far());
             return Ok(Ends::new(sources, sinks)
                 .expecting(expected)
-                .across(is_far, 0));
+                .across(is_far, FarSource::PAGES));
         }
         let doing = "write the references";
         self.session.reporter.event(&Event::Stage { doing });

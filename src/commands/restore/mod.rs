@@ -115,6 +115,14 @@ impl RestoreOptions {
         retry.is_none_or(|retry| !retry.objects.is_empty())
     }
 
+    /// Refuses a key that could not count what is written. One for some tenants need not read the whole collection.
+    async fn check_reads(&self, client: &Client, name: &CollectionName) -> Result<()> {
+        if self.skip_data || !self.tenants.is_empty() {
+            return Ok(());
+        }
+        client.check_reads_objects(name).await
+    }
+
     /// False if vectors are left out, by this restore or by the backup.
     fn moves_vectors(&self, archive: &Archive) -> bool {
         !self.skip_vectors && archive.header().options.vectors
@@ -197,9 +205,9 @@ impl ArchivePlan {
         if self.wanted.definition.has_tenants()? {
             lookup::check_sees_all_tenants(session, client, name, &request.tenants).await?;
         }
-        if !request.skip_data && request.tenants.is_empty() && !self.is_known_readable {
+        if !self.is_known_readable {
             let (policy, look) = (session.context().policy, || {
-                client.check_reads_objects(name)
+                request.check_reads(client, name)
             });
             policy.run("check the permissions of the key", look).await?;
         }
@@ -364,13 +372,11 @@ impl<'a> RestoreOperation<'a> {
         let find_all = Box::pin(async {
             let mut found = Vec::new();
             for (request, part) in self.requests.iter().zip(&group.parts) {
-                let look = || client.find_target(&part.name, request.merge);
-                let look = policy.run("find the collection", look);
-                found.push(
-                    client
-                        .ask_ahead(look, client.check_reads_objects(&part.name))
-                        .await?,
-                );
+                let look = || {
+                    let there = client.find_target(&part.name, request.merge);
+                    client.ask_ahead(there, request.check_reads(client, &part.name))
+                };
+                found.push(policy.run("find the collection", look).await?);
             }
             Ok(found)
         });

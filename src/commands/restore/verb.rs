@@ -14,7 +14,7 @@ use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::lanes_to_plan;
-use crate::engine::{Ends, Verb};
+use crate::engine::{Ends, FarSource, Verb};
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::job;
@@ -416,7 +416,16 @@ impl Verb for Restore<'_> {
         let ends = Ends::new(Group::of(sources), Group::of(sinks));
         let is_far = self.members.iter().any(|it| it.target.client.is_far());
         let units = self.members.iter().map(|it| it.archive.bytes_per_lane());
-        let ends = ends.across(is_far, units.max().unwrap_or(0));
+        let ends = ends.across(
+            is_far,
+            FarSource {
+                bytes_per_lane: units.max().unwrap_or(0),
+                is_decimal: self
+                    .members
+                    .iter()
+                    .all(|it| it.archive.has_decimal_vectors()),
+            },
+        );
         Ok(ends.expecting(Some(expected)).with_lanes(of_shares))
     }
 

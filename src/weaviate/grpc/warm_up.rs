@@ -68,3 +68,26 @@ async fn round(calls: &[Call], padding: usize) -> Option<Duration> {
     let replies = try_join_all(calls.iter().map(|call| call.make(message.clone())));
     replies.await.ok().map(|_| began.elapsed())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sandbox::{Fault, Rule, Sandbox, Settings, When};
+
+    #[tokio::test]
+    async fn a_refused_padding_proves_no_speed_and_is_not_repeated() {
+        let sandbox = Sandbox::start(Settings::default()).await.unwrap();
+        let refusal = sandbox.faults().add(Rule::any(
+            When::Always,
+            Fault::Proxy {
+                status: 413,
+                body: String::new(),
+            },
+        ));
+        let mut grpc = Grpc::new(&sandbox.connection(), &sandbox.grpc_url(), None).unwrap();
+        grpc.warm_up();
+        grpc.warming.take().unwrap().await.unwrap();
+        assert!(!grpc.is_fast());
+        assert!((1..=8).contains(&sandbox.faults().struck(refusal)));
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use elysiactl::sandbox::{Fault, Rule, When, sample_definition};
+use elysiactl::sandbox::{Fault, Rule, Settings, When, sample_definition};
 use support::program::World;
 
 use crate::network::calls::CALLS;
@@ -63,4 +63,105 @@ fn a_collection_that_exists_or_is_replaced_meanwhile_is_refused() {
         ended.stderr.contains("deleted and re-created"),
         "{ended:#?}"
     );
+}
+
+/// The flag for the server of this world, far away.
+fn far_url(world: &World) -> String {
+    format!(
+        "--url {}",
+        Relay::far_from(&world.sandbox.url(), Duration::from_millis(20)).url
+    )
+}
+
+#[test]
+fn a_collection_that_another_client_creates_first_is_never_taken_over() {
+    for is_far in [false, true] {
+        let world = World::with(30);
+        world.run("col backup Article").with(0);
+        let store = world.store().clone();
+        world.at_request(1, ("POST", "/v1/schema"), move || {
+            store.create(&sample_definition("Copy")).unwrap();
+        });
+        let url = if is_far {
+            far_url(&world)
+        } else {
+            String::new()
+        };
+        for again in ["", "--resume"] {
+            let ended = world
+                .run(&format!(
+                    "col restore latest --from backups --name Copy {url} {again}"
+                ))
+                .with(7);
+            assert!(ended.stderr.contains("already exists"), "{ended:#?}");
+            assert_eq!(world.store().count("Copy"), 0);
+        }
+    }
+}
+
+#[test]
+fn a_collection_that_is_created_twice_is_known_by_its_last_shards() {
+    let source = World::with(30);
+    source.run("col backup Article").with(0);
+    let target = World::new(Settings {
+        default_quantization: Some("rq"),
+        ..Settings::default()
+    });
+    source
+        .run(&format!(
+            "col restore latest --from backups --name Copy {}",
+            far_url(&target)
+        ))
+        .with(0);
+    assert_eq!(target.sandbox.count("DELETE", "/v1/schema/Copy"), 1);
+    assert_eq!(target.store().count("Copy"), 30);
+}
+
+#[test]
+fn a_key_that_may_not_read_is_refused_before_anything_is_created() {
+    let world = World::with(30);
+    world.run("col backup Article").with(0);
+    let forbidden = Rule::new(
+        "GET",
+        "/v1/objects",
+        When::Always,
+        Fault::Proxy {
+            status: 403,
+            body: String::new(),
+        },
+    );
+    world.sandbox.faults().add(forbidden);
+    world
+        .run(&format!(
+            "col restore latest --from backups --name Copy {}",
+            far_url(&world)
+        ))
+        .with(12);
+    assert_eq!(world.sandbox.count("POST", "/v1/schema"), 0);
+}
+
+#[test]
+fn only_a_large_job_opens_its_connections_early_and_it_does_not_wait_for_them() {
+    for (objects, paddings) in [(30, 0), (20_000, 8)] {
+        let world = World::with(0);
+        world.store().fill("Wide", objects, 2, 1);
+        let grpc = format!("--transport grpc --grpc-url {}", world.sandbox.grpc_url());
+        world.run(&format!("col backup Wide {grpc}")).with(0);
+        let faults = world.sandbox.faults();
+        let stall = faults.add(Rule::new(
+            "POST",
+            "/grpc.health.v1.Health/Check",
+            When::Nth(2..=9),
+            Fault::Stall(None),
+        ));
+        world
+            .run(&format!(
+                "col restore latest --from backups --name Copy {grpc} {}",
+                far_url(&world)
+            ))
+            .with(0);
+        assert_eq!(faults.struck(stall), paddings);
+        faults.clear();
+        assert_eq!(world.store().count("Copy"), objects);
+    }
 }
