@@ -333,18 +333,20 @@ impl<'a> Sources<'a> {
             .filter(|flag| !self.may_use(flag))
             .filter_map(|flag| request.variables.get(flag).map(String::as_str))
             .collect();
-        for (name, is_used) in [
+        let has_own_grpc = request.args.grpc_url.is_some() && self.may_use("grpc-url");
+        let is_grpc_settled = self.key_scope.environment || has_own_grpc;
+        for (name, is_settled) in [
             ("WEAVIATE_API_KEY", self.key_scope.environment),
             ("WCD_API_KEY", self.key_scope.cloud),
-            ("WEAVIATE_GRPC_URL", self.key_scope.environment),
-            ("WEAVIATE_GRPC_HOST", self.key_scope.environment),
-            ("WEAVIATE_GRPC_PORT", self.key_scope.environment),
+            ("WEAVIATE_GRPC_URL", is_grpc_settled),
+            ("WEAVIATE_GRPC_HOST", is_grpc_settled),
+            ("WEAVIATE_GRPC_PORT", is_grpc_settled),
         ] {
             names.extend(
                 request
                     .environment
                     .get(name)
-                    .filter(|_| !is_used)
+                    .filter(|_| !is_settled)
                     .map(|_| name),
             );
         }

@@ -448,6 +448,17 @@ fn variables_for_another_server_are_reported_and_not_used() {
 }
 
 #[test]
+fn flags_for_both_addresses_replace_their_variables_without_a_warning() {
+    let variables = [
+        ("WEAVIATE_URL", "http://a:1"),
+        ("WEAVIATE_GRPC_URL", "http://a:2"),
+    ];
+    let found = Home::new("", None).read("--url http://b:1 --grpc-url http://b:2", &variables);
+    assert_eq!(found.grpc_url.value, "http://b:2");
+    assert!(found.warnings.is_empty(), "{:?}", found.warnings);
+}
+
+#[test]
 fn only_weaviate_cloud_gets_the_header_with_its_address() {
     let home = Home::new("", None);
     for (flags, expected) in [

@@ -171,7 +171,7 @@ pub(super) fn check_definition(
     if differences.is_empty() {
         return Ok(());
     }
-    let list = listed(&differences[..differences.len().min(5)]);
+    let list = outermost(differences);
     let origin = rules.words.origin;
     if rules.force_schema {
         session.warn(&format!(
@@ -193,6 +193,21 @@ pub(super) fn check_definition(
                 .to_owned()
         }
     }))
+}
+
+/// Some of the differences. An outer one, such as the type of an index, explains many inner ones.
+fn outermost(differences: &[SettingDifference]) -> String {
+    const SHOWN: usize = 5;
+    let mut sorted = differences.to_vec();
+    if sorted.len() <= SHOWN {
+        return listed(&sorted);
+    }
+    sorted.sort_by_key(|it| it.path.matches('/').count());
+    format!(
+        "{}; and {} more",
+        listed(&sorted[..SHOWN]),
+        sorted.len() - SHOWN
+    )
 }
 
 fn listed(differences: &[SettingDifference]) -> String {
@@ -329,6 +344,22 @@ impl Target<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn among_many_differences_the_type_of_the_index_is_named() {
+        let at = |path: &str| SettingDifference {
+            path: path.to_owned(),
+            one: 1.into(),
+            two: 2.into(),
+        };
+        let mut all = vec![at("/vectorIndexConfig/bq/cache"); 6];
+        all.push(at("/vectorIndexType"));
+        let text = outermost(&all);
+        assert!(
+            text.starts_with("/vectorIndexType") && text.ends_with("; and 2 more"),
+            "{text}"
+        );
+    }
 
     fn definition(properties: &str) -> Definition {
         let text = format!(r#"{{"class":"Article","properties":{properties}}}"#);
