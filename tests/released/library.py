@@ -1,4 +1,6 @@
-"""Prints a program that uses the whole public library of a release: library.py RUSTDOC_JSON (format 57).
+"""Prints a program that uses the whole public library of a release: library.py RUSTDOC_JSON [EARLIER.rs].
+
+The JSON has format 57. What the program of an earlier release has word for word is left out.
 
 It names every path, calls every function with its types, builds every struct, matches every enum, implements every
 trait, and requires the traits of every type without type parameters. It is only compiled.
@@ -271,15 +273,21 @@ def uses(key):
         yield from trait(key, inner)
 
 
+def unnumbered(text):
+    return re.sub(r"\bfn f\d+", "fn f", text)
+
+
 def main():
     print("//! Written by `library.py`. If this does not compile, a released item has changed: see `src/compat/mod.rs`.")
     print("#![allow(warnings, unused, clippy::all)]\nuse elysiactl as e;")
     print("fn v<T>() -> T { unreachable!() }\nstruct Own<X, const N: u8>(X);")
     for bundle, parts in BUNDLES.items():
         print(f"trait {bundle}: {' + '.join(parts)} {{}} impl<T: {' + '.join(parts)}> {bundle} for T {{}}")
-    line = ""
+    line, earlier = "", "".join(unnumbered(Path(it).read_text()) for it in sys.argv[2:])
     for piece in (it for key in sorted(PATHS, key=PATHS.get) for it in uses(key)):
         piece = piece.replace("\0", "_").replace("&'_ ", "&")
+        if re.match(r"(async |const )*(fn f\d+|_:)", piece) and unnumbered(piece) in earlier:
+            continue
         if len(line + piece) > 240 or line.endswith("\n"):
             print(line.strip())
             line = ""

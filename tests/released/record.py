@@ -12,7 +12,9 @@ import socket
 import subprocess
 import tempfile
 import threading
+import time
 import uuid
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -38,6 +40,29 @@ class Job:
     before: tuple[str, ...] = ()
     store: str = "sled"
     only: str = ""  # the one commit that it is recorded for
+    spoil: Callable | None = None  # changes the server after the backups of `before`
+    keeps: str = ""  # a collection that it needs without naming it
+    again: str = ""  # a request at which its resume is killed, too
+
+
+def import_articles(world):
+    world.write("Article", "", [*range(-9, 0), *range(91, 97)])
+
+
+def import_notes(world):
+    world.set_inactive("Note", ["cold"], "HOT")
+    world.write("Note", "active", [-1, 91])
+    world.write("Note", "cold", [*range(-15, -6), 92, 93])
+    world.set_inactive("Note", ["cold"], "COLD")
+
+
+def add_alias(world):
+    import_articles(world)
+    world.call("POST", "/v1/aliases", {"alias": "Live", "class": "Article"})
+
+
+def hide_a_note(world):
+    world.unfindable = str(uuid.UUID(int=8))
 
 
 JOBS = {
@@ -81,6 +106,32 @@ JOBS = {
     "clear-by-id": Job(f"col clear Article --force --method by-id {SMALL}", "DELETE /v1/batch/objects", 2),
     "clear-ids": Job(f"col clear Article --force --ids @ids.txt {SMALL}", "DELETE /v1/batch/objects", 2),
     "copy": Job(f"col copy Article Copy {SMALL}", BATCH, 3),
+}
+
+REPLACE_NOTES = f"col restore in/Note.json.zst --name Note --replace --force {SMALL}"
+SWITCH = f"col restore in/Article.json.zst --name Copy --switch-alias Live --force {SMALL}"
+COPY_TENANTS = "PUT /v1/schema/Copy/tenants"
+SINCE_F60DDD8B = {
+    "replace": Job(
+        f"col restore in/Article.json.zst --name Article --replace --force {SMALL}",
+        BATCH,
+        1,
+        (ARTICLES,),
+        spoil=import_articles,
+    ),
+    "replace-comparing": Job(REPLACE_NOTES, "PUT /v1/schema/Note/tenants", 1, (NOTES,), spoil=import_notes),
+    "replace-tenants": Job(REPLACE_NOTES, BATCH, 2, (NOTES,), spoil=import_notes),
+    "replace-deleting": Job(REPLACE_NOTES, "DELETE /v1/batch/objects", 1, (NOTES,), spoil=import_notes),
+    "switch": Job(SWITCH, BATCH, 3, (ARTICLES,), spoil=add_alias, keeps="Article"),
+    "switch-moved": Job(SWITCH, "PUT /v1/aliases/Live", 1, (ARTICLES,), spoil=add_alias, keeps="Article"),
+    "repair": Job("col check Note --repair --activate-tenants --force", "PATCH /v1/objects", 1, spoil=hide_a_note),
+    "copy-tenants": Job(f"col copy Note Copy --activate-tenants {SMALL}", BATCH, 3),
+    "copy-identifying": Job(
+        f"col copy Note Copy --tenant cold --activate-tenants {SMALL}", COPY_TENANTS, 1, again=COPY_TENANTS
+    ),
+    # These two have files that 91d56b5f did not write.
+    "backup-tenants": JOBS["backup-tenants"],
+    "restore-tenants": JOBS["restore-tenants"],
 }
 
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
@@ -134,6 +185,24 @@ PRINTING = [
     *MEASURED,
 ]
 
+# From f60ddd8b on. The profile comes last, because other commands would use it.
+LATER_PRINTING = [
+    "col check Article",
+    "col check Article --repair --force",
+    "col restore archive.json --name Other --replace --dry-run",
+    "col restore archive.json --name Next --switch-alias Live --force",
+    "col backup Article Author -o runs --verify",
+    "col backup Article Author -o runs --verify",
+    "backups ls --from runs --runs",
+    "backups show latest:Article --from runs",
+    "col restore --from runs --run latest --name-suffix Again",
+    "backups prune --from runs --keep-last 1 --force",
+    "config init --output vault",
+    "status",
+    "col backup",
+    "status",
+]
+
 # What the tests replace with their own time, so that a job is not too old to be continued.
 MOMENTS = {
     r'"\d{4}-\d\d-\d\dT[\d:.]+Z"': '"{now}"',
@@ -154,6 +223,9 @@ HARMLESS = {
     "backups check": "backups check",
     "backups prune": "backups prune --dry-run",
     "backups drill": "backups drill --dry-run",
+    "backups rm": "backups rm 00000000 --dry-run",
+    "col check": "col check Article",
+    "status": "status",
     "jobs ls": "jobs ls",
     "jobs cancel": "jobs cancel 00000000",
     "jobs prune": "jobs prune --dry-run",
@@ -193,6 +265,12 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         world = self.server.world
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         status, reply = world.request(self.command, self.path, body)
+        if world.unfindable and self.command == "PATCH" and world.unfindable in self.path:
+            world.unfindable = None
+        if world.unfindable and b"nearVector" in body:
+            hits = json.loads(reply)["data"]["Get"]["found"]
+            hits = [it for it in hits if it["_additional"]["id"] != world.unfindable]
+            reply = json.dumps({"data": {"Get": {"found": hits}}}).encode()
         if world.job and re.match(world.job.request, f"{self.command} {self.path}"):
             world.seen += 1
             if world.seen == world.job.count and world.job in STATES.values():
@@ -218,6 +296,7 @@ class World:
 
     def __init__(self, options):
         self.options, self.job, self.seen, self.child = options, None, 0, None
+        self.unfindable = None  # the id of an object that searches miss until it is written
 
     def __enter__(self):
         self.root = Path(f"{Path(tempfile.mkdtemp()).resolve()}/".ljust(ROOT_LENGTH, "_"))
@@ -261,17 +340,20 @@ class World:
             tenant = batch["tenant"]
             if tenant:
                 self.call("POST", f"/v1/schema/{name}/tenants", [{"name": tenant}])
-            objects = [
-                {"class": name, "id": str(uuid.UUID(int=abs(n))), "properties": {"title": str(n)}, "vector": [n, 0.5]}
-                | ({"tenant": tenant} if tenant else {})
-                for n in batch["numbers"]
-            ]
-            self.call("POST", "/v1/batch/objects", {"objects": objects})
+            self.write(name, tenant, batch["numbers"])
         self.set_inactive(name, collection["inactive"], "COLD")
+
+    def write(self, name, tenant, numbers):
+        objects = [
+            {"class": name, "id": str(uuid.UUID(int=abs(n))), "properties": {"title": str(n)}, "vector": [n, 0.5]}
+            | ({"tenant": tenant} if tenant else {})
+            for n in numbers
+        ]
+        self.call("POST", "/v1/batch/objects", {"objects": objects})
 
     def collections(self):
         """The state of the server in the form of `server.json`."""
-        found = []
+        found, aliases = [], self.call("GET", "/v1/aliases")["aliases"]
         for definition in self.call("GET", "/v1/schema")["classes"]:
             name = definition["class"]
             has_tenants = definition["multiTenancyConfig"]["enabled"]
@@ -279,15 +361,19 @@ class World:
             shards = [] if has_tenants else self.call("GET", f"/v1/schema/{name}/shards")
             inactive = [it["name"] for it in tenants if it["activityStatus"] == "COLD"]
             self.set_inactive(name, inactive, "HOT")
-            batches = {}
+            batches, listing = {}, "/v1/objects?limit=99&include=vector"
             for tenant in [it["name"] for it in tenants] if has_tenants else [""]:
-                page = self.call("GET", f"/v1/objects?class={name}&limit=99" + (tenant and f"&tenant={tenant}"))
+                page = self.call("GET", f"{listing}&class={name}" + (tenant and f"&tenant={tenant}"))
                 for it in page["objects"] or []:
-                    batches.setdefault((tenant, it["creationTimeUnix"]), []).append(int(it["properties"]["title"]))
+                    number = int(it["properties"]["title"])
+                    batch = {"tenant": tenant, "created": it["creationTimeUnix"], "updated": it["lastUpdateTimeUnix"]}
+                    batch |= {"vector": it["vector"]} if it["vector"] != [number, 0.5] else {}
+                    batches.setdefault(str(batch), batch | {"numbers": []})["numbers"].append(number)
             self.set_inactive(name, inactive, "COLD")
             found.append(
                 {
-                    "objects": [{"tenant": t, "created": at, "numbers": it} for (t, at), it in batches.items()],
+                    "objects": list(batches.values()),
+                    "aliases": [it["alias"] for it in aliases if it["class"] == name],
                     "tenants": [it["name"] for it in tenants],
                     "inactive": inactive,
                     "shards": [it["name"] for it in shards],
@@ -338,7 +424,8 @@ class World:
             if content.startswith(b"elysiactl checkpoint"):
                 content = self.without_machine(content)
             is_of_a_job = "state" in path.parts or path.name.endswith((".lease", ".report.json"))
-            if is_of_a_job and "journal" not in path.parts and path.name.endswith((".json", ".lease", "lock")):
+            is_text = is_of_a_job and "journal" not in path.parts and path.name.endswith((".json", ".lease", "lock"))
+            if is_text or path.name == "config.toml":
                 text = content.decode()
                 for value, placeholder in own.items():
                     text = text.replace(value, placeholder)
@@ -361,14 +448,19 @@ def record_job(options, job, target):
             remove(path)
         for name in (it for it in INPUTS if it in job.words):
             (world.root / name).write_text(INPUTS[name])
-        for name in {"Article", "Author", "Note"} - set(job.words.split()):
+        for name in {"Article", "Author", "Note"} - {job.keeps, *job.words.split()}:
             world.request("DELETE", f"/v1/schema/{name}")
+        if job.spoil:
+            job.spoil(world)
         words = f"{job.words} {world.label()}".strip() if job.words.startswith("col backup") else job.words
         world.job = job
         ended, code = world.run(words, ELYSIACTL_JOURNAL_STORE=job.store)
         if code == 2:
             print(f"left out: {words}: {ended.stderr.decode().splitlines()[0]}")
             return
+        if job.again:
+            world.job, world.seen = Job(words, job.again, 1), 0
+            ended, code = world.run(words + " --resume")
         assert code == -9, (code, ended)
         world.job = None
         world.save(world.root, target / "files")
@@ -379,7 +471,7 @@ def record_job(options, job, target):
 
 
 def record_jobs(options, target):
-    for name, job in JOBS.items():
+    for name, job in (SINCE_F60DDD8B if options.commit == "f60ddd8b" else JOBS).items():
         if job.only in ("", options.commit) and not (target / "jobs" / name).exists():
             record_job(options, job, target / "jobs" / name)
 
@@ -411,8 +503,40 @@ def record_differentials(options, target):
         world.save(world.root / "out", target / "differentials")
 
 
+def record_nights(options, target):
+    """A profile, its destination and its state directory after three runs.
+
+    The first run has the tag `hold`. Before the third, `Article` and `Author` lose all but two objects, and only the
+    loss of `Author` is accepted.
+    """
+    with World(options) as world:
+        world.output("config init --output vault --cluster-label example")
+        with (world.root / ".config/elysiactl/config.toml").open("a") as profile:
+            profile.write('keep_tags = ["hold"]\n')
+        for flags in ("--tag hold", ""):
+            world.output(f"col backup {flags}")
+            time.sleep(1)
+        for name, numbers in {"Article": range(3, 15), "Author": range(22, 27)}.items():
+            for number in numbers:
+                world.request("DELETE", f"/v1/objects/{name}/{uuid.UUID(int=number)}")
+        world.output("col backup")
+        authors = [json.loads(it) for it in world.output("backups ls Author --json").splitlines()]
+        before = max((it for it in authors if it.get("objects") == 7), key=lambda it: it["file"])
+        world.output(f"backups prune --accept-loss {before['id']} --force")
+        for path in world.root.glob("vault/.*.report.html"):
+            remove(path)
+        world.save(world.root, target / "nights/files")
+        (target / "nights/server.json").write_text(world.collections())
+
+
+def earlier_lines(target, name):
+    """The lines of a list in the other releases."""
+    lists = (it for it in target.parent.glob(f"*/{name}") if it.parent != target)
+    return {line for it in lists for line in it.read_text().splitlines()}
+
+
 def record_metrics(options, target):
-    """The metrics that 74c35ea did not have."""
+    """The metrics that no earlier release had."""
     text = ""
     with World(options) as world:
         for words in MEASURED:
@@ -421,8 +545,9 @@ def record_metrics(options, target):
     lines = set(re.findall(r"^# TYPE (.*)", text, re.MULTILINE))
     for name, labels in re.findall(r"^(\w+)\{(.*)}", text, re.MULTILINE):
         lines |= {f"{name} label {label}" for label in re.findall(r"(\w+)=", labels)}
-    lines -= set((target.with_name("74c35ea") / "metrics.txt").read_text().splitlines())
-    (target / "metrics.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
+    lines -= earlier_lines(target, "metrics.txt")
+    if lines:
+        (target / "metrics.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
 
 
 def record_archives(options, target):
@@ -455,7 +580,7 @@ def record_output(options, target):
     text, known = "", set()
     with World(options) as world:
         world.backup("col backup Article -o .", "archive.json")
-        for words in PRINTING:
+        for words in PRINTING + LATER_PRINTING:
             ended, code = world.run(words + " --json")
             lines = [json.loads(line) for line in ended.stdout.splitlines()]
             # Later releases gave each kind of `row` a type of its own.
@@ -512,7 +637,8 @@ def record_variables(options, target):
                     if shown:
                         lines[name] = f"{name}=% | {words} | {shown[0]}\n"
     print("no visible effect:", *sorted(tried - set(lines)))
-    (target / "variables.txt").write_text("".join(lines.values()))
+    known = earlier_lines(target, "variables.txt")
+    (target / "variables.txt").write_text("".join(it for it in lines.values() if it.strip() not in known))
 
 
 def described(schema, path, is_required):
@@ -543,6 +669,7 @@ def main():
         "jobs": record_jobs,
         "states": record_states,
         "differentials": record_differentials,
+        "nights": record_nights,
         "metrics": record_metrics,
         "output": record_output,
         "commands": record_commands,

@@ -64,6 +64,7 @@ impl KilledJob {
         let finished = server(&self.folder.join("finished.json"));
         let (store, expected) = (self.world.store(), finished.store());
         assert_eq!(store.collections(), expected.collections());
+        assert_eq!(store.aliases(), expected.aliases());
         for name in expected.collections() {
             assert_eq!(store.definition(&name), expected.definition(&name));
             assert_eq!(store.tenants(&name), expected.tenants(&name));
@@ -183,6 +184,43 @@ fn jobs_of_91d56b5f_are_continued_by_their_command() {
 #[test]
 fn jobs_of_91d56b5f_are_cancelled() {
     for_each_job("91d56b5f", |job| cancel(job, &[]));
+}
+
+/// Finishes a job of `f60ddd8b`. Nobody has confirmed a replace that was still comparing, so a new job takes its place.
+fn finish(job: &KilledJob, words: &str) {
+    let ended = job.world.run(words).with(0);
+    if !job.folder.ends_with("replace-comparing") {
+        job.assert_was_continued(&ended);
+    }
+    job.assert_is_finished();
+}
+
+#[test]
+fn jobs_of_f60ddd8b_are_continued_by_their_id() {
+    for_each_job("f60ddd8b", |job| {
+        finish(job, &format!("jobs resume {} --json", job.id));
+    });
+}
+
+#[test]
+fn jobs_of_f60ddd8b_are_continued_by_their_command() {
+    for_each_job("f60ddd8b", |job| {
+        finish(job, &format!("{} --resume --json", job.words));
+    });
+}
+
+#[test]
+fn jobs_of_f60ddd8b_are_cancelled_and_their_temporary_changes_undone() {
+    for_each_job("f60ddd8b", |job| {
+        let (store, aliases) = (job.world.store(), job.world.store().aliases());
+        cancel(job, &[]);
+        assert_eq!(store.aliases(), aliases);
+        let finished = server(&job.folder.join("finished.json"));
+        assert_eq!(store.tenants("Note"), finished.store().tenants("Note"));
+        if job.folder.ends_with("repair") {
+            assert_eq!(store.dump("Note"), finished.store().dump("Note"));
+        }
+    });
 }
 
 /// Finishes a job of `791078a`, whose journal cannot be read.

@@ -118,6 +118,7 @@ fn released_variables_are_read() {
         "74c35ea/variables.txt",
         "74c35ea/other-variables.txt",
         "91d56b5f/variables.txt",
+        "f60ddd8b/variables.txt",
     ];
     for line in lists.into_iter().flat_map(list) {
         let [variables, words, expected] = line.split(" | ").collect::<Vec<_>>()[..] else {
@@ -151,8 +152,10 @@ fn released_configuration_keys_are_accepted() {
     let world = World::with(0);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
-    let profiles = ["74c35ea/config.toml", "91d56b5f/config.toml"].map(|it| read(&released(it)));
-    std::fs::write(folder.join("config.toml"), profiles.concat()).unwrap();
+    let profiles = RELEASES[1..]
+        .iter()
+        .map(|it| read(&released(it).join("config.toml")));
+    std::fs::write(folder.join("config.toml"), profiles.collect::<String>()).unwrap();
     // The keys of all profiles are checked, whichever is used.
     let shown = world.run("config show --profile plain").with(0).stdout;
     assert!(shown.contains("Customer*"), "{shown}");
@@ -227,7 +230,8 @@ fn released_metrics_keep_their_names_types_and_labels() {
             today.extend(labels.map(|(label, _)| format!("{name} label {label}")));
         }
     }
-    for release in &RELEASES[1..] {
+    // `f60ddd8b` added none.
+    for release in &RELEASES[1..3] {
         assert_none_is_missing(&list(&format!("{release}/metrics.txt")), &today);
     }
 }

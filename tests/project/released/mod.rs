@@ -5,8 +5,12 @@ mod jobs;
 #[path = "../../released/74c35ea/library.rs"]
 mod library;
 mod lists;
+mod nights;
 mod parsers;
 mod states;
+#[rustfmt::skip]
+#[path = "../../released/f60ddd8b/library.rs"]
+mod later_library;
 #[rustfmt::skip]
 #[path = "../../released/91d56b5f/library.rs"]
 mod whole_library;
@@ -21,7 +25,7 @@ use support::program::World;
 use uuid::Uuid;
 
 /// The released commits, oldest first.
-const RELEASES: [&str; 3] = ["791078a", "74c35ea", "91d56b5f"];
+const RELEASES: [&str; 4] = ["791078a", "74c35ea", "91d56b5f", "f60ddd8b"];
 
 /// A path below this folder.
 fn released(path: &str) -> PathBuf {
@@ -65,7 +69,10 @@ fn unpack(from: &Path, to: &Path, replacements: &[(String, String)]) {
             let mut reader = flate2::read::GzDecoder::new(packed.as_slice());
             reader.read_to_end(content).unwrap();
             path.set_extension("");
-        } else if ending == "lease" || ending == "json" && path.starts_with(to.join("state")) {
+        } else if ending == "lease"
+            || ending == "toml"
+            || ending == "json" && path.starts_with(to.join("state"))
+        {
             let mut text = String::from_utf8(std::mem::take(content)).unwrap();
             for (then, now) in replacements {
                 text = text.replace(then, now);
@@ -98,6 +105,8 @@ struct Collection {
     shards: Vec<String>,
     #[serde(default)]
     is_blocked: bool,
+    #[serde(default)]
+    aliases: Vec<String>,
 }
 
 /// Objects of one tenant that were created in the same millisecond. An object is made from its number.
@@ -106,7 +115,23 @@ struct Objects {
     tenant: String,
     #[serde(default)]
     created: i64,
+    /// If it is recorded, the objects get both times exactly.
+    updated: Option<i64>,
+    /// Set if the vector is not that of the number, because a repair has changed one bit.
+    vector: Option<Value>,
     numbers: Vec<i32>,
+}
+
+impl Objects {
+    /// Some records know objects by their times: those of a standby and of `--replace`.
+    fn set_times(&self, world: &World, collection: &str, updated: i64) {
+        let store = world.store();
+        for id in self.numbers.iter().copied().map(id) {
+            let mut object = (*store.object(collection, &self.tenant, id).unwrap()).clone();
+            (object.created, object.updated) = (self.created, updated);
+            store.put(collection, &self.tenant, id, Some(object));
+        }
+    }
 }
 
 impl Collection {
@@ -134,9 +159,10 @@ impl Collection {
         for objects in &self.objects {
             for number in &objects.numbers {
                 let tenant = Some(&objects.tenant).filter(|tenant| !tenant.is_empty());
+                let vector = objects.vector.clone().unwrap_or(json!([number, 0.5]));
                 batches.entry(objects.created).or_default().push(json!({
                     "class": name, "id": id(*number), "tenant": tenant,
-                    "properties": {"title": number.to_string()}, "vector": [number, 0.5],
+                    "properties": {"title": number.to_string()}, "vector": vector,
                 }));
             }
         }
@@ -145,6 +171,14 @@ impl Collection {
             support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
         }
         assert_eq!(store.count(name), batches.values().flatten().count());
+        for objects in &self.objects {
+            if let Some(updated) = objects.updated {
+                objects.set_times(world, name, updated);
+            }
+        }
+        for alias in &self.aliases {
+            store.add_alias(alias, name);
+        }
         for tenant in &self.inactive {
             store.set_activity(name, tenant, Activity::Cold);
         }

@@ -24,7 +24,9 @@ impl Recorded {
         let world = server(&folder.join("server.json"));
         let collections = Collection::all_in(&folder.join("server.json"));
         for collection in &collections {
-            set_recorded_times(&world, collection);
+            for objects in &collection.objects {
+                objects.set_times(&world, collection.name(), objects.created);
+            }
         }
         let root = format!("{:_<ROOT_LENGTH$}", world.at("_"));
         let mut replacements = replacements(&world, &collections);
@@ -76,18 +78,6 @@ impl Recorded {
         ))
         .with(0);
         self.world.assert_equal(name, &format!("{name}Copy"));
-    }
-}
-
-/// The record of a standby knows its objects by their times.
-fn set_recorded_times(world: &World, collection: &Collection) {
-    let (store, name) = (world.store(), collection.name());
-    for objects in &collection.objects {
-        for id in objects.numbers.iter().copied().map(id) {
-            let mut object = (*store.object(name, "", id).unwrap()).clone();
-            (object.created, object.updated) = (objects.created, objects.created);
-            store.put(name, "", id, Some(object));
-        }
     }
 }
 
