@@ -316,6 +316,18 @@ fn health_shows_version_nodes_and_readiness() {
 }
 
 #[test]
+fn health_names_a_node_that_the_server_no_longer_lists() {
+    let world = World::over(Default::default(), elysiactl::sandbox::Store::cluster(3));
+    let nodes = || world.run("health --json").with(0).json()[0]["nodes"].clone();
+    assert!(!nodes().to_string().contains("MISSING"));
+    world.store().set_down(3, true);
+    assert_eq!(nodes()["node3"], "MISSING");
+    assert_eq!(nodes()["node1"], "HEALTHY");
+    let shown = world.run("health").with(0).stdout;
+    assert!(shown.contains("node node3    MISSING\n"), "{shown}");
+}
+
+#[test]
 fn health_names_the_check_that_gets_no_answer() {
     let world = World::with(0);
     let rule = Rule::new("GET", "/v1/nodes", When::Always, Fault::Stall(None));

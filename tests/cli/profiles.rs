@@ -108,6 +108,86 @@ fn a_resumed_night_keeps_what_every_rule_keeps_and_old_jobs_go() {
 }
 
 #[test]
+fn a_night_fails_while_the_destination_of_the_profile_is_not_mounted() {
+    for mount_point in ["no folder", "empty", "with a placeholder"] {
+        let world = world_with("keep_jobs = '1s'");
+        let (vault, share) = (world.at("vault"), world.at("share"));
+        world.run("col backup -q").with(0);
+        std::fs::rename(&vault, &share).unwrap();
+        if mount_point != "no folder" {
+            std::fs::create_dir(&vault).unwrap();
+        }
+        if mount_point == "with a placeholder" {
+            std::fs::write(world.at("vault/NOT_MOUNTED"), "").unwrap();
+        }
+        let before = world.archives("vault");
+        for words in [
+            "backups ls",
+            "backups check",
+            "backups prune --force",
+            "status",
+        ] {
+            world.run(words);
+        }
+        for words in [
+            "col backup -q",
+            "col backup Article",
+            "col backup --dry-run",
+        ] {
+            let ended = world.run(words).with(10);
+            assert!(
+                ended.stderr.contains("is gone with its archives"),
+                "{ended:#?}"
+            );
+        }
+        world.run("config init --force").with(10);
+        assert_eq!(world.archives("vault"), before);
+        assert_eq!(
+            world.path().join("vault").exists(),
+            mount_point != "no folder"
+        );
+        world.run("col backup -o elsewhere").with(0);
+
+        let _ = std::fs::remove_dir_all(&vault);
+        std::fs::rename(&share, &vault).unwrap();
+        world.run("col backup -q").with(0);
+        assert_eq!(world.archives("vault").len(), 2);
+    }
+}
+
+#[test]
+fn a_destination_starts_over_on_purpose_or_with_a_new_state_directory() {
+    let world = world_with("");
+    let lose = |folder| std::fs::remove_dir_all(world.at(folder)).unwrap();
+    world.run("col backup").with(0);
+    lose("vault");
+    let refused = world.run("col backup").with(10).stderr;
+    let (_, hint) = refused.split_once("run `elysiactl ").unwrap();
+    world.run(hint.split('`').next().unwrap()).with(0);
+    world.run("col backup").with(0);
+
+    lose("vault");
+    let ended = world.run("config init --force -o vault").with(0);
+    assert!(ended.stderr.contains("start over"), "{ended:#?}");
+    world.run("col backup").with(0);
+
+    lose("vault");
+    lose("state");
+    world.run("col backup").with(0);
+}
+
+#[test]
+fn a_destination_that_was_copied_or_emptied_by_a_prune_is_not_gone() {
+    let world = world_with("collections = 'Article'");
+    world.run("col backup").with(0);
+    world.run("backups prune Article --retire --force").with(0);
+    assert_eq!(world.archives("vault"), [""; 0]);
+    world.run("col backup").with(0);
+    std::fs::remove_dir_all(world.at("vault/.runs")).unwrap();
+    world.run("col backup").with(0);
+}
+
+#[test]
 fn variables_win_and_are_shown_as_origins() {
     let world = world_with("keep_last = 1");
     let run = |words, verify| {

@@ -39,6 +39,10 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         archive.format.get_or_insert(FormatArg::Jsonl);
     }
     let session = run.session(&args.job.tuning, &args.resume)?;
+    if run.from_profile.is_output_implied {
+        let flags = run.profile_flags();
+        commands::check_destination_is_there(&session.state, &archive.folder()?, &flags)?;
+    }
     let choice = Choice {
         names: &args.names,
         all: args.all,

@@ -30,6 +30,8 @@ const OF_A_PART: &str = "tenant where ids property skip-vectors schema-only part
 pub(super) struct FromProfile {
     /// The table, if the command uses its destination.
     pub table: Option<BackupTable>,
+    /// True if a backup goes to the destination of the table, and the user has not typed it.
+    pub is_output_implied: bool,
     pub periods: KeptPeriods,
     pub keep_jobs: Option<Duration>,
     pub warnings: Vec<String>,
@@ -120,6 +122,7 @@ impl FromProfile {
         is_append_only: bool,
         environment: &Environment,
     ) -> Result<()> {
+        self.is_output_implied = self.table.is_some() && !draft.is_typed("output");
         let is_whole = !OF_A_PART.split(' ').any(|flag| draft.has(flag));
         add(
             draft,

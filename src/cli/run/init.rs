@@ -16,7 +16,7 @@ use crate::cli::confirm::Input;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::InitArgs;
 use crate::cli::flags::{Environment, env_file};
-use crate::commands::{Trial, quoted};
+use crate::commands::{Trial, check_destination_is_there, quoted, start_over_at};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::KeyFrom;
@@ -79,9 +79,20 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
 
     let (session, mut trial) = (run.looking_session()?, Trial::default());
     trial.try_server(&session, connection(run, &settings)).await;
-    trial
-        .try_destination(&session, output.clone().into(), before.append_only)
-        .await;
+    let place = Path::new(&output);
+    let gone = check_destination_is_there(&session.state, place, &run.profile_flags()).err();
+    let starts_over =
+        gone.as_ref().is_some_and(|it| it.kind() == Kind::NotFound) && args.output.is_some();
+    match gone {
+        Some(error) if !starts_over => {
+            trial.add("destination", Err(error), "check the access to it")
+        }
+        _ => {
+            trial
+                .try_destination(&session, place.into(), before.append_only)
+                .await
+        }
+    }
     trial.add(
         "keys",
         try_keys(run),
@@ -95,6 +106,12 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
             .with_hint("solve the problems above, and run the same command again"));
     }
 
+    if starts_over {
+        start_over_at(place)?;
+        run.screen.event(&Event::Warning(&format!(
+            "the earlier archives in `{output}` are gone, and the backups start over; if it is a share, check that it is mounted"
+        )));
+    }
     if before.backup.is_none() {
         set_safe_settings(&mut edit, trial.reads_access)?;
     }

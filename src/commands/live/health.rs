@@ -30,7 +30,7 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
             Ok(client.is_ready().await)
         }),
         in_time(left, "gRPC", client.reach_grpc(None)),
-        in_time(left, "the list of nodes", client.nodes()),
+        in_time(left, "the list of nodes", client.node_states()),
         in_time(left, "the list of shards", read_only::shards(&client)),
     );
     let (is_ready, nodes) = (is_ready?, nodes?);

@@ -4,7 +4,7 @@
 //! and counts; a job never continues in this case. If a shard has fewer replicas than configured, the others answer.
 //! Writes and deletions then reach only those, and objects that only the lost replica has are not seen.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -157,6 +157,16 @@ impl Client {
     /// The members of the cluster that do not respond; empty if the key may not read this.
     async fn nodes_away(&self) -> Result<Vec<String>> {
         Ok(self.members().await?.away())
+    }
+
+    /// Every node of the cluster with its status, sorted by name. The server stops listing a node some seconds after it
+    /// has died; such a node gets the status `MISSING`, unless the key may not read the members of the cluster.
+    pub(crate) async fn node_states(&self) -> Result<Vec<(String, String)>> {
+        let (listed, away) = tokio::try_join!(self.nodes(), self.nodes_away())?;
+        let missing = away.into_iter().map(|name| (name, "MISSING".to_owned()));
+        let mut states = BTreeMap::from_iter(missing);
+        states.extend(listed);
+        Ok(states.into_iter().collect())
     }
 
     /// False for a cluster, and if the key may not read this.

@@ -1,0 +1,67 @@
+//! Notices that a folder with archives has vanished, as that of a network share does when it is not mounted.
+//!
+//! A backup would create the folder on the disk below the mount point, and the next mount would hide its archives. The
+//! finished jobs in the state directory are the proof that the folder had archives. Without them, nothing is refused.
+
+use std::path::Path;
+
+use crate::commands::inventory::quoted;
+use crate::commands::live::lookup;
+use crate::error::{Error, Kind, Result};
+use crate::job::JobKind;
+use crate::journal::StateDir;
+use crate::storage::{self, Local, Storage as _};
+
+/// The folder with the records of runs. It stays when all archives are deleted.
+const RUNS: &str = ".runs";
+
+/// One of these is in the name of every archive.
+const IN_ARCHIVE_NAMES: [&str; 3] = ["_full_", "_diff_", "_schema_"];
+
+/// Fails with [`Kind::NotFound`] if backups of this state directory have written to the destination of a profile, and it
+/// shows no sign of them. Changes nothing. `flags` select the profile in the printed command, and start with a blank.
+pub(crate) fn check_destination_is_there(
+    state: &StateDir,
+    destination: &Path,
+    flags: &str,
+) -> Result<()> {
+    if storage::is_remote(destination) || has_signs_of_backups(&Local::at(destination))? {
+        return Ok(());
+    }
+    let place = lookup::absolute(destination)?;
+    let jobs = state.jobs()?.into_iter().filter_map(|it| it.state.ok());
+    let mut backups = jobs.filter(|job| {
+        let identity = &job.spec.identity;
+        job.is_done && identity.kind == JobKind::Backup && identity.target == place
+    });
+    let Some(last) = backups.next_back() else {
+        return Ok(());
+    };
+    let message = format!(
+        "the destination of the profile is gone with its archives: `{place}` {}, but job {} has written an archive there",
+        if destination.exists() {
+            "has none"
+        } else {
+            "does not exist"
+        },
+        last.job
+    );
+    Err(Error::new(Kind::NotFound, message)
+        .with_kept("nothing was written")
+        .with_hint(format!(
+            "mount it again; or, to start over without these archives, run `elysiactl col backup --output {}{flags}` once",
+            quoted(&place)
+        )))
+}
+
+/// Makes [`check_destination_is_there`] accept this folder although it has no archives.
+pub(crate) fn start_over_at(destination: &Path) -> Result<()> {
+    Local::at(destination).make_folder(RUNS)
+}
+
+/// Other files prove nothing: a mount point may hold a placeholder, and a listing writes its cache into any folder.
+fn has_signs_of_backups(folder: &Local) -> Result<bool> {
+    let is_archive =
+        |name: &str| !name.starts_with('.') && IN_ARCHIVE_NAMES.iter().any(|it| name.contains(it));
+    Ok(folder.is_folder(RUNS)? || folder.list("")?.iter().any(|(name, _)| is_archive(name)))
+}
