@@ -12,6 +12,7 @@ mod connections;
 mod contact;
 mod conversions;
 mod copies;
+mod cron;
 mod demo;
 mod diff;
 mod dry_runs;

@@ -71,6 +71,17 @@ pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
     Err(failed).doing(doing)
 }
 
+/// The value of a variable, unless the file that this run has read gives it the same one.
+pub(crate) fn unless_from_file<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
+    let value = environment.get(name)?;
+    let text = environment
+        .get(USED)
+        .and_then(|path| environment.read(path.as_ref()).ok());
+    let in_file = text.and_then(|text| parse(&text).ok()).unwrap_or_default();
+    let is_in_file = in_file.iter().any(|it| it.0 == name && it.1 == value);
+    (!is_in_file).then_some(value)
+}
+
 /// True if the file has an address, and another one in the environment takes precedence.
 fn names_another_server(variables: &[(String, String)], environment: &Environment) -> bool {
     let file = Environment::of(variables.iter().map(|(name, value)| (&**name, &**value)));

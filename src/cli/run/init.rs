@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::json;
 use toml_edit::Array;
 
-use super::{Done, Run, connect};
+use super::{Done, Run, connect, cron};
 use crate::archive::encryption::{encrypt_for, keyring};
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::RULES;
@@ -16,7 +16,7 @@ use crate::cli::confirm::Input;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::InitArgs;
 use crate::cli::flags::{Environment, env_file};
-use crate::commands::{Trial, check_destination_is_there, quoted, start_over_at};
+use crate::commands::{Trial, check_destination_is_there, start_over_at};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::KeyFrom;
@@ -117,18 +117,15 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     }
     let written = existing_profile(Some(name), &edit.applied_to(&run.environment))?;
     edit.save()?;
-    if storage::is_remote(Path::new(&output)) {
-        warn_of_cron(run, "the credentials of the object store");
+    if storage::is_remote(place) && run.environment.get(env_file::USED).is_none() {
+        cron::warn_of_need(run, "the credentials of the object store");
     }
+    let cron = cron::line(run, &written)?;
     let table = written.backup.unwrap_or_default();
     let rules = RULES
         .split(' ')
         .filter_map(|key| Some(format!(", {key} = {}", table.text(key)?)));
-    let (rules, file, cron) = (
-        rules.collect::<String>(),
-        edit.path.display().to_string(),
-        cron_line(run)?,
-    );
+    let (rules, file) = (rules.collect::<String>(), edit.path.display().to_string());
     let text = || {
         format!(
             "\nWrote profile `{name}` to `{file}`{rules}.\nFor a backup every night, add this line with `crontab -e`:\n{cron}"
@@ -326,17 +323,12 @@ fn connection(run: &Run, settings: &Settings) -> Result<Connection> {
                 "write it into a file, and pass --api-key-file",
             ));
         };
-        warn_of_cron(run, &format!("`{key}` and `{address}`"));
+        let is_of_shell = |name| env_file::unless_from_file(&run.environment, name).is_some();
+        if is_of_shell(key.as_str()) || is_of_shell(address) {
+            cron::warn_of_need(run, &format!("`{key}` and `{address}`"));
+        }
     }
     settings.connect()
-}
-
-fn warn_of_cron(run: &Run, needed: &str) {
-    if run.environment.get(env_file::USED).is_none() {
-        run.screen.event(&Event::Warning(&format!(
-            "the night needs {needed}, and cron has none of this shell's variables; --env-file reads them from a file"
-        )));
-    }
 }
 
 fn try_keys(run: &Run) -> Result<String> {
@@ -356,30 +348,4 @@ fn try_keys(run: &Run) -> Result<String> {
         }
     };
     Ok(words.to_owned())
-}
-
-/// Has everything that cron's environment and the profile lack.
-fn cron_line(run: &Run) -> Result<String> {
-    let program =
-        std::env::current_exe().doing(|| "cannot find the path of elysiactl".to_owned())?;
-    let variable = |name: &str| Some(format!("{name}={} ", quoted(run.environment.get(name)?)));
-    let variables: String = ["XDG_CONFIG_HOME", "XDG_STATE_HOME"]
-        .into_iter()
-        .filter_map(variable)
-        .collect();
-    let mut flags = [
-        run.profile_flags(),
-        run.repeated("transport timeout"),
-        run.repeated_paths("state_dir"),
-    ]
-    .concat();
-    if run.line.globals.connection.insecure_skip_verify {
-        flags += " --insecure-skip-verify";
-    }
-    let program = quoted(&program.to_string_lossy());
-    // For cron, `%` ends the command.
-    Ok(
-        format!("30 2 * * * {variables}{program} col backup{flags} -q > /dev/null")
-            .replace('%', "\\%"),
-    )
 }

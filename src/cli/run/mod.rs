@@ -14,6 +14,7 @@ mod collections;
 mod completion;
 mod connect;
 mod connect_job;
+mod cron;
 mod drill;
 mod ends;
 mod from_profile;

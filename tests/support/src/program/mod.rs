@@ -183,9 +183,15 @@ impl World {
 
     /// The command to run the program with these arguments, which are separated by spaces.
     pub fn command(&self, words: &str) -> Command {
-        let mut command = Command::new(executable());
+        let mut command = self.command_of(executable());
+        command.args(words.split_whitespace());
         command
-            .args(words.split_whitespace())
+    }
+
+    /// The command to run another program in the same folder and with the same variables.
+    pub fn command_of(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
+        let mut command = Command::new(program);
+        command
             .current_dir(self.path())
             .env_clear()
             .env("HOME", self.path())

@@ -1,0 +1,132 @@
+//! The line for the crontab that `config init` prints.
+//!
+//! Cron starts a command with almost no variables. So the line carries those that the trial has run with, and a warning
+//! names each one that it cannot carry.
+
+use std::path::{Path, PathBuf};
+
+use super::Run;
+use crate::cli::config::profile::ProfileSettings;
+use crate::cli::flags::{Environment, env_file};
+use crate::commands::quoted;
+use crate::error::{IoContext as _, Result};
+use crate::event::{Event, Reporter as _};
+
+const PLACES: [&str; 2] = ["XDG_CONFIG_HOME", "XDG_STATE_HOME"];
+
+/// A relative path in them counts, and the second one is a list.
+const CERTIFICATES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
+
+const PROXIES: &str =
+    "HTTP_PROXY http_proxy HTTPS_PROXY https_proxy ALL_PROXY all_proxy NO_PROXY no_proxy";
+
+/// Vixie cron and its descendants refuse or cut a longer command.
+const LONGEST_COMMAND: usize = 998;
+
+/// The line for a backup with this profile every night.
+pub(super) fn line(run: &Run, profile: &ProfileSettings) -> Result<String> {
+    let mut flags = [
+        run.profile_flags(),
+        run.repeated("transport timeout"),
+        run.repeated_paths("state_dir"),
+    ]
+    .concat();
+    if run.line.globals.connection.insecure_skip_verify {
+        flags += " --insecure-skip-verify";
+    }
+    let variables = variables(run, profile);
+    let program = quoted(&program(&run.environment)?.to_string_lossy());
+    // For cron, `%` ends the command.
+    let command =
+        format!("{variables}{program} col backup{flags} -q > /dev/null").replace('%', "\\%");
+    if command.len() > LONGEST_COMMAND {
+        run.screen.event(&Event::Warning(
+            "the line is too long for cron; put each of its variables on a line of its own above it",
+        ));
+    }
+    Ok(format!("30 2 * * * {command}"))
+}
+
+/// Warns that the backup needs something from the variables of this shell.
+pub(super) fn warn_of_need(run: &Run, needed: &str) {
+    run.screen.event(&Event::Warning(&format!(
+        "the scheduled backup needs {needed}, and cron has none of this shell's variables; --env-file reads them from a file"
+    )));
+}
+
+/// Assignments, each with a blank after it.
+fn variables(run: &Run, profile: &ProfileSettings) -> String {
+    let environment = &run.environment;
+    let of_shell = |name| Some((name, env_file::unless_from_file(environment, name)?));
+    let mut all = Vec::new();
+    for (name, value) in PLACES.into_iter().filter_map(of_shell) {
+        all.push((name, value.to_owned()));
+    }
+    for (name, value) in CERTIFICATES.into_iter().filter_map(of_shell) {
+        all.push((name, joined(absolute_paths(value))));
+    }
+    for (name, value) in PROXIES.split(' ').filter_map(of_shell) {
+        if value.contains('@') {
+            run.screen.event(&Event::Warning(&format!(
+                "`{name}` has credentials, so the line for cron leaves it out; if the backup needs this proxy, write the variable into a file and pass --env-file"
+            )));
+        } else {
+            all.push((name, value.to_owned()));
+        }
+    }
+    let hooks = &profile.hooks;
+    let commands = [
+        &profile.api_key_command,
+        &hooks.on_success,
+        &hooks.on_failure,
+    ];
+    // Cron sets its own `PATH`, which wins over that of --env-file.
+    if let Some(folders) = environment.get("PATH")
+        && commands.iter().any(|it| it.is_some())
+    {
+        all.push(("PATH", joined(absolute_paths(folders))));
+    }
+    let assignment = |(name, value): (&str, String)| format!("{name}={} ", quoted(&value));
+    all.into_iter().map(assignment).collect()
+}
+
+/// The paths of a list with colons, each once.
+fn absolute_paths(list: &str) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for path in list.split(':').flat_map(std::path::absolute) {
+        if !paths.contains(&path) {
+            paths.push(path);
+        }
+    }
+    paths
+}
+
+fn joined(paths: Vec<PathBuf>) -> String {
+    Vec::from_iter(paths.iter().map(|it| it.to_string_lossy())).join(":")
+}
+
+/// The path by which the user has started this program. Its symbolic links stay, because an upgrade points them at
+/// another file and deletes this one.
+fn program(environment: &Environment) -> Result<PathBuf> {
+    let real = std::env::current_exe()
+        .and_then(|it| it.canonicalize())
+        .doing(|| "cannot find the path of elysiactl".to_owned())?;
+    let typed = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    let folders = if typed.parent() == Some(Path::new("")) {
+        absolute_paths(environment.get("PATH").unwrap_or_default())
+    } else {
+        // Only the shell knows the links on the way to the working directory.
+        Vec::from_iter(
+            environment
+                .get("PWD")
+                .into_iter()
+                .chain(["."])
+                .map(PathBuf::from),
+        )
+    };
+    let mut candidates = folders
+        .iter()
+        .flat_map(|it| std::path::absolute(it.join(&typed)));
+    let found = candidates.find(|it| it.canonicalize().is_ok_and(|it| it == real));
+    Ok(found.unwrap_or(real))
+}
