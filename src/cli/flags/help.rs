@@ -2,7 +2,8 @@
 
 use clap::Command;
 
-const TEMPLATE: &str = "{about}{after-help}\n\n{usage-heading} {usage}\n\n{all-args}";
+/// What follows the description and the examples.
+const REST: &str = "{before-help}{usage-heading} {usage}\n\n{all-args}";
 
 /// The commands with too many flags for `-h`.
 const LONG: [&str; 4] = ["backup", "restore", "copy", "clear"];
@@ -16,7 +17,7 @@ const RARE_IN_RESTORE: [&str; 4] = ["backup-to", "run", "at", "activate-tenants"
 
 /// Applies the layout to a command and to all commands below it.
 pub(super) fn arrange(command: Command) -> Command {
-    let command = command.help_template(TEMPLATE).mut_subcommands(arrange);
+    let command = with_unbroken_examples(command).mut_subcommands(arrange);
     if !LONG.contains(&command.get_name()) {
         return command;
     }
@@ -29,4 +30,17 @@ pub(super) fn arrange(command: Command) -> Command {
         let is_hidden = flag.get_long().is_some_and(is_rare);
         flag.hide_short_help(is_hidden)
     })
+}
+
+/// Copies the examples, the first paragraph of `after_help`, into the template. clap wraps every other text to the width
+/// of the terminal, and an example with a line break could not be pasted.
+fn with_unbroken_examples(command: Command) -> Command {
+    let Some(text) = command.get_after_help().map(ToString::to_string) else {
+        return command.help_template(format!("{{about}}\n\n{REST}"));
+    };
+    let (examples, command) = match text.split_once("\n\n") {
+        Some((examples, remark)) => (examples, command.before_help(remark.to_owned())),
+        None => (text.as_str(), command),
+    };
+    command.help_template(format!("{{about}}\n\n{examples}\n\n{REST}"))
 }

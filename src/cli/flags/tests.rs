@@ -78,7 +78,9 @@ fn every_help_has_valid_examples_before_its_flags() {
         let words = words.split_whitespace().map(OsString::from);
         CommandLine::parse(words, &Environment::of([("", ""); 0])).map(|_| ())
     }
-    check(&mut command(), "");
+    for width in [20, 80, 200] {
+        check(&mut command().term_width(width), "");
+    }
 }
 
 #[test]

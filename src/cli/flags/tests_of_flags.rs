@@ -208,7 +208,7 @@ fn aliases_of_commands_and_several_collections_are_accepted() {
 
 #[test]
 fn the_help_of_a_command_has_one_short_section_of_global_options() {
-    let mut command = command();
+    let mut command = command().term_width(100);
     let root = command.render_long_help().to_string();
     assert!(
         root.contains("--ca-cert") && root.contains("--log-format"),

@@ -4,11 +4,12 @@ use std::io::Read;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, Once, PoisonError};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Any wait longer than this means that the child is stuck.
 pub(super) const STUCK: Duration = Duration::from_secs(600);
@@ -156,6 +157,7 @@ impl Drop for Running {
 
 /// Starts a command.
 pub fn start(mut command: Command) -> Running {
+    let_children_hear_hangups();
     let mut child = command.spawn().unwrap();
     let pid = Pid::from_child(&child);
     let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
@@ -165,6 +167,26 @@ pub fn start(mut command: Command) -> Running {
         stdout,
         stderr,
     }
+}
+
+/// Under `nohup` this process ignores SIGHUP, and a child would inherit that. A handler that does nothing is not inherited.
+fn let_children_hear_hangups() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let ignored = status.lines().find_map(|it| it.strip_prefix("SigIgn:"));
+        let ignored = ignored.map_or(0, |set| u64::from_str_radix(set.trim(), 16).unwrap());
+        if ignored & 1 << (Signal::HUP.as_raw() - 1) != 0 {
+            // A runtime cannot be dropped in a task of another one, so it gets a thread.
+            let handle = || {
+                let mut runtime = tokio::runtime::Builder::new_current_thread();
+                let runtime = runtime.enable_io().build().unwrap();
+                let _entered = runtime.enter();
+                drop(signal(SignalKind::hangup()).unwrap());
+            };
+            std::thread::spawn(handle).join().unwrap();
+        }
+    });
 }
 
 /// Runs the test with this name in a process of its own, and requires that it passes. False in that process.
