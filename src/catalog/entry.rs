@@ -1,10 +1,15 @@
-//! What is known about an archive without reading its objects, and how users name archives.
+//! What is known about an archive without reading its objects.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Kind, Result};
 use crate::storage::small_file::rfc3339;
+
+/// Begins the tag of an archive of `col backup ALIAS`. The archive has the name of its collection.
+pub(crate) const ALIAS_TAG: &str = "by-alias:";
+
+/// Begins the tag that names the job which was still filling the collection during the backup.
+pub(crate) const HALF_FILLED_TAG: &str = "half-filled-by:";
 
 /// An archive at a destination, as its header and its table of contents describe it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +85,42 @@ impl Entry {
         ending.is_some_and(|(_, ending)| ending.is_empty() || ending.starts_with(['.', '_']))
     }
 
+    /// The alias by which the backup has named the collection.
+    pub(crate) fn alias(&self) -> Option<&str> {
+        self.tags.iter().find_map(|it| it.strip_prefix(ALIAS_TAG))
+    }
+
+    /// The job that was still filling the collection during the backup.
+    pub(crate) fn half_filled_by(&self) -> Option<&str> {
+        let mut tags = self.tags.iter();
+        tags.find_map(|it| it.strip_prefix(HALF_FILLED_TAG))
+    }
+
+    /// What the name of an archive with objects says; `None` if no backup has given it. A long name of a collection is
+    /// shortened there.
+    pub(crate) fn of_name(file: &str) -> Option<Self> {
+        let (collection, rest) = split_name(file)?;
+        let start = jiff::civil::DateTime::strptime("%Y%m%d_%H%M%S", rest.get(..15)?).ok()?;
+        Some(Entry {
+            id: String::new(),
+            collection: collection.to_owned(),
+            timestamp: jiff::tz::Offset::UTC.to_timestamp(start).ok()?,
+            file: file.to_owned(),
+            size: 0,
+            object_count: 0,
+            format: String::new(),
+            compression: String::new(),
+            contents: "full".to_owned(),
+            selection: String::new(),
+            cluster: String::new(),
+            is_complete: false,
+            tags: Vec::new(),
+            note: String::new(),
+            weaviate_version: String::new(),
+            seal: String::new(),
+        })
+    }
+
     /// True if it was made to hold the whole collection.
     pub fn is_of_everything(&self) -> bool {
         self.contents == "full" && self.selection.is_empty()
@@ -110,88 +151,13 @@ pub(crate) fn twin_of(file: &str) -> String {
     [start, words[1], end].concat()
 }
 
-/// The archive that a user names: `latest`, `latest:COLLECTION`, the start of an id, or the name of a file.
-///
-/// `is_good` says whether an archive may be the last one of its collection.
-pub fn select<'a>(
-    entries: &'a [Entry],
-    wanted: &str,
-    is_good: impl Fn(&Entry) -> bool,
-) -> Result<&'a Entry> {
-    if let Some(entry) = entries.iter().find(|entry| entry.file == wanted) {
-        return Ok(entry);
-    }
-    if wanted == "latest" {
-        return latest(entries, None, is_good);
-    }
-    if let Some(collection) = wanted.strip_prefix("latest:") {
-        return latest(entries, Some(collection), is_good);
-    }
-    let is_named = |entry: &&Entry| !wanted.is_empty() && entry.id.starts_with(wanted);
-    let found: Vec<&Entry> = entries.iter().filter(is_named).collect();
-    match found[..] {
-        [entry] => Ok(entry),
-        [] => Err(missing(format!("there is no archive `{wanted}`"))),
-        [first, second, ..] => Err(Error::new(
-            Kind::Usage,
-            format!(
-                "`{wanted}` matches several archives, such as `{}` and `{}`",
-                first.file, second.file
-            ),
-        )
-        .with_hint("type more characters of the id, or the name of the file")),
-    }
-}
-
-/// The last good archive of a collection; without a name, the destination must hold archives of a single collection.
-fn latest<'a>(
-    entries: &'a [Entry],
-    collection: Option<&str>,
-    is_good: impl Fn(&Entry) -> bool,
-) -> Result<&'a Entry> {
-    let is_meant = |entry: &&Entry| collection.is_none_or(|name| entry.collection == name);
-    let there: Vec<&Entry> = entries.iter().filter(is_meant).collect();
-    let whose = collection.map_or(String::new(), |name| format!(" of `{name}`"));
-    if there.is_empty() {
-        return Err(missing(format!("there is no archive{whose}")));
-    }
-    if let Some(other) = there.iter().find(|it| it.collection != there[0].collection) {
-        let (one, other) = (&there[0].collection, &other.collection);
-        return Err(Error::new(
-            Kind::Usage,
-            format!("`latest` is ambiguous: there are archives of `{one}` and of `{other}`"),
-        )
-        .with_hint(format!("name the collection: latest:{one}")));
-    }
-    let is_usable = |entry: &&Entry| entry.is_of_everything() && is_good(entry);
-    let good = there.into_iter().filter(is_usable);
-    let good: Vec<&Entry> = good.collect();
-    let Some(last) = good.iter().max_by_key(|entry| entry.timestamp) else {
-        return Err(missing(format!("there is no complete archive{whose}")));
-    };
-    // Archives of earlier versions do not name their cluster.
-    let is_of_another =
-        |entry: &&&Entry| !entry.cluster.is_empty() && entry.cluster != last.cluster;
-    let others = good.iter().filter(is_of_another);
-    match others.max_by_key(|entry| entry.timestamp) {
-        Some(other) if !last.cluster.is_empty() => Err(Error::new(
-            Kind::Usage,
-            format!(
-                "`{}` was backed up from several clusters: {} and {}",
-                last.collection, last.cluster, other.cluster
-            ),
-        )
-        .with_hint(format!(
-            "name the archive by its id: {} (from {}), or {} (from {})",
-            last.id, last.cluster, other.id, other.cluster
-        ))),
-        _ => Ok(last),
-    }
-}
-
-fn missing(message: String) -> Error {
-    Error::new(Kind::NotFound, message)
-        .with_hint("run `elysiactl backups ls` for a list of archives")
+/// The collection and the rest of the name that a backup has given to an archive with objects.
+pub(crate) fn split_name(file: &str) -> Option<(&str, &str)> {
+    let splits = ["_full_", "_diff_"].map(|word| file.rsplit_once(word));
+    splits
+        .into_iter()
+        .flatten()
+        .max_by_key(|(start, _)| start.len())
 }
 
 #[cfg(test)]
@@ -220,34 +186,6 @@ pub(super) mod tests {
         }
     }
 
-    fn found(entries: &[Entry], wanted: &str) -> Result<u32, Kind> {
-        let found = select(entries, wanted, |entry| entry.is_complete);
-        let number = |entry: &Entry| u32::from_str_radix(&entry.id, 16).unwrap();
-        found.map(number).map_err(|error| error.kind())
-    }
-
-    #[test]
-    fn latest_is_the_last_complete_archive_of_one_collection_and_cluster() {
-        let mut entries = vec![entry("A", "x", 3), entry("A", "x", 1), entry("A", "", 2)];
-        assert_eq!(found(&entries, "latest"), Ok(3));
-        assert_eq!(found(&entries, "latest:A"), Ok(3));
-        assert_eq!(found(&entries, "latest:B"), Err(Kind::NotFound));
-        // None of these holds the whole collection.
-        let mut partial = [4, 5, 6].map(|id| entry("A", "x", id));
-        partial[0].is_complete = false;
-        partial[1].selection = "tenants: a".to_owned();
-        partial[2].contents = "schema-only".to_owned();
-        assert_eq!(found(&partial, "latest"), Err(Kind::NotFound));
-        entries.extend(partial);
-        assert_eq!(found(&entries, "latest"), Ok(3));
-        entries.push(entry("A", "y", 0));
-        assert_eq!(found(&entries, "latest"), Err(Kind::Usage));
-        entries.pop();
-        entries.push(entry("B", "x", 7));
-        assert_eq!(found(&entries, "latest"), Err(Kind::Usage));
-        assert_eq!(found(&entries, "latest:A"), Ok(3));
-    }
-
     #[test]
     fn a_renamed_archive_is_recognised() {
         let mut entry = entry("A", "x", 0);
@@ -262,18 +200,6 @@ pub(super) mod tests {
         ] {
             entry.file = file.to_owned();
             assert_eq!(entry.has_given_name(), is_given, "{file}");
-        }
-    }
-
-    #[test]
-    fn an_archive_is_named_by_the_start_of_its_id_or_by_its_file() {
-        let entries = [entry("A", "x", 0x12), entry("A", "x", 0x0100_0000)];
-        assert_eq!(found(&entries, "01"), Ok(0x0100_0000));
-        assert_eq!(found(&entries, "00000012"), Ok(0x12));
-        assert_eq!(found(&entries, "A_full_18.json"), Ok(0x12));
-        assert_eq!(found(&entries, "0"), Err(Kind::Usage));
-        for missing in ["", "2", "A_full"] {
-            assert_eq!(found(&entries, missing), Err(Kind::NotFound), "{missing}");
         }
     }
 }

@@ -2,23 +2,185 @@
 //!
 //! No file records a loss. It is found again for as long as two archives stay: the one before it, and one after it.
 
-/// A loss, as places in a list of archives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Loss {
-    /// The first archive since the previous loss.
-    pub since: usize,
-    /// The last archive with at least twice the objects of `after`.
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use super::entry::Entry;
+use super::sources::Sources;
+
+/// True if half of the objects are gone, or more.
+pub(crate) fn is_loss(before: u64, after: u64) -> bool {
+    before > 0 && after <= before / 2
+}
+
+/// An archive in a history.
+#[derive(Clone, Copy)]
+pub(super) struct Step<'a> {
+    pub place: usize,
+    pub entry: &'a Entry,
+    pub traits: &'a [String],
+    pub is_good: bool,
+    pub is_accepted: bool,
+}
+
+/// A loss that nobody has accepted, as places of archives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct OpenLoss {
     pub before: usize,
-    /// The first archive that shows the loss.
-    pub after: usize,
-    /// The archive that must stay to show it. Until the collection has grown again, this is usually the newest one.
+    /// The archive that must stay to show it.
     pub proof: usize,
 }
 
+/// The good archives of one source that can replace each other, oldest first, with its open losses.
+struct History {
+    places: Vec<usize>,
+    counts: Vec<u64>,
+    open: Vec<Loss>,
+}
+
+impl History {
+    fn of(steps: &[Step<'_>]) -> Self {
+        let good = Vec::from_iter(steps.iter().filter(|it| it.is_good));
+        let counts = Vec::from_iter(good.iter().map(|it| it.entry.object_count));
+        // An accepted archive can still be the one that shows an earlier loss.
+        let mut open = losses(&counts);
+        open.retain(|it| !good[it.before].is_accepted);
+        History {
+            places: good.iter().map(|it| it.place).collect(),
+            counts,
+            open,
+        }
+    }
+
+    /// The first, the largest and the last one. A collection may be emptied every other day.
+    fn that_count(&self, open: &[Loss]) -> Vec<OpenLoss> {
+        let largest = open.iter().max_by_key(|it| self.counts[it.before]);
+        let mut all = Vec::from_iter([open.first(), largest, open.last()].into_iter().flatten());
+        all.dedup();
+        let named = |it: &Loss| OpenLoss {
+            before: self.places[it.before],
+            proof: self.places[it.proof],
+        };
+        all.into_iter().map(named).collect()
+    }
+
+    /// Those that this archive comes after.
+    fn up_to(&self, place: usize) -> &[Loss] {
+        let at = self.places.iter().position(|it| *it == place);
+        &self.open[..self.open.partition_point(|it| Some(it.after) <= at)]
+    }
+}
+
+/// The open losses at a destination.
+#[derive(Default)]
+pub(crate) struct Losses {
+    histories: Vec<History>,
+    /// The histories that have each archive: that of its collection, and that of the alias by which it was saved.
+    of_archive: HashMap<usize, Vec<usize>>,
+}
+
+impl Losses {
+    /// `steps` has the oldest archive first.
+    pub(super) fn among<'a>(steps: impl Iterator<Item = Step<'a>>) -> Self {
+        let mut groups: BTreeMap<[&str; 3], Vec<Step<'a>>> = BTreeMap::new();
+        for step in steps.filter(|it| it.entry.contents == "full" && it.entry.has_given_name()) {
+            let entry = step.entry;
+            for name in [entry.collection.as_str()].into_iter().chain(entry.alias()) {
+                let group = [name, &entry.cluster, &entry.selection];
+                groups.entry(group).or_default().push(step);
+            }
+        }
+        let mut found = Losses::default();
+        for steps in groups.values() {
+            let sources = Sources::of(steps.iter().enumerate().map(|(at, it)| {
+                let traits = if it.is_accepted { &[] } else { it.traits };
+                (at, traits)
+            }));
+            let by_alias = |at: usize| {
+                let entry = steps[at].entry;
+                entry.alias().map(|_| entry.collection.as_str())
+            };
+            for own in sources.histories(by_alias) {
+                found.add(History::of(&Vec::from_iter(
+                    own.iter().map(|at| steps[*at]),
+                )));
+            }
+        }
+        found
+    }
+
+    fn add(&mut self, history: History) {
+        if !history.open.is_empty() {
+            for place in &history.places {
+                let own = self.of_archive.entry(*place).or_default();
+                own.push(self.histories.len());
+            }
+            self.histories.push(history);
+        }
+    }
+
+    fn with(&self, place: usize) -> impl Iterator<Item = &History> {
+        let own = self.of_archive.get(&place).into_iter().flatten();
+        own.map(|at| &self.histories[*at])
+    }
+
+    /// Those that hold archives. One loss may come twice, with two proofs.
+    pub fn all(&self) -> BTreeSet<OpenLoss> {
+        let each = self.histories.iter().map(|it| it.that_count(&it.open));
+        each.flatten().collect()
+    }
+
+    /// Those that this archive comes after.
+    pub fn before(&self, place: usize) -> Vec<OpenLoss> {
+        let each = self.with(place).map(|it| it.that_count(it.up_to(place)));
+        let mut all = Vec::from_iter(each.flatten());
+        all.sort_unstable();
+        all.dedup_by_key(|it| it.before);
+        all
+    }
+
+    /// The archive to restore in the place of this one: the last one before the loss, and before all steps of it.
+    pub fn last_intact(&self, place: usize) -> Option<usize> {
+        let intact = |history: &History| {
+            let mut earlier = history.up_to(place).iter().rev().map(|it| it.before);
+            let mut last = earlier.next()?;
+            for before in earlier {
+                if !is_loss(history.counts[before], history.counts[last]) {
+                    break;
+                }
+                last = before;
+            }
+            Some((history.counts[last], history.places[last]))
+        };
+        self.with(place).filter_map(intact).max().map(|it| it.1)
+    }
+
+    /// The archives that would be held in the place of this one if it alone were accepted.
+    pub fn substitutes(&self, place: usize) -> Vec<usize> {
+        let of = |history: &History| {
+            let mut open = history.open.iter();
+            let loss = open.find(|it| history.places[it.before] == place)?;
+            Some(history.places[loss.since..loss.after].to_vec())
+        };
+        self.with(place).filter_map(of).flatten().collect()
+    }
+}
+
+/// A loss, as places in one history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Loss {
+    /// The first archive since the previous loss.
+    since: usize,
+    /// The last archive with at least twice the objects of `after`.
+    before: usize,
+    /// The first archive that shows the loss.
+    after: usize,
+    /// The archive that must stay to show it. Until the collection has grown again, this is usually the newest one.
+    proof: usize,
+}
+
 /// The losses in a history with these numbers of objects, oldest first.
-pub(crate) fn losses(counts: &[u64]) -> Vec<Loss> {
-    let is_loss =
-        |before: usize, after: usize| counts[before] > 0 && counts[after] <= counts[before] / 2;
+fn losses(counts: &[u64]) -> Vec<Loss> {
+    let is_loss = |before: usize, after: usize| is_loss(counts[before], counts[after]);
     let mut found: Vec<Loss> = Vec::new();
     for after in 0..counts.len() {
         let since = found.last().map_or(0, |last| last.after);

@@ -13,33 +13,45 @@
 //!
 //! At an append-only destination, a listing still shows such a file after it was removed; it then reads as missing.
 //!
+//! One function, `choose`, decides which archive is restored for each collection.
+//!
 //! This module opens no archives. Nothing here decides by the cache.
 
 mod cache;
+mod choice;
 mod drill;
 mod entry;
 #[cfg(test)]
 mod fuzz_tests;
+mod holdings;
 mod losses;
 mod mark;
+mod naming;
 mod readers;
 mod removal;
 mod retention;
 mod runs;
 mod sources;
+mod timeline;
 mod verification;
 
 pub use cache::{FILE, cached, remember};
+pub(crate) use choice::{Absence, Choice, Chosen, Obstacle, choose, choose_each};
 pub(crate) use drill::DrillMark;
-pub use entry::{Entry, Group, select};
-pub(crate) use entry::{is_differential, is_in_future, twin_of};
-pub(crate) use losses::{Loss, losses};
+pub(crate) use entry::{
+    ALIAS_TAG, HALF_FILLED_TAG, is_differential, is_in_future, split_name, twin_of,
+};
+pub use entry::{Entry, Group};
+pub(crate) use holdings::{Condition, Holding, Holdings, InactiveTenants, Links};
+pub(crate) use losses::{OpenLoss, is_loss};
 pub(crate) use mark::is_there;
 pub use mark::leftovers;
+pub use naming::select;
+pub(crate) use naming::{find, latest};
 pub use readers::{Reading, reader_of, used};
 pub(crate) use removal::{REPEATED, abandon, accepted_key, locked_until};
 pub use removal::{Removal, remove, remove_rest};
 pub use retention::{Candidate, Policy, Reason};
-pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord};
+pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, current};
 pub(crate) use sources::Sources;
 pub use verification::Verification;

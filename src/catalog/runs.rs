@@ -5,12 +5,12 @@
 //!
 //! A record names no tenant and no property, and quotes no server, because it is readable beside encrypted archives.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::entry::{Entry, is_in_future};
+use super::entry::{Entry, is_in_future, split_name};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::storage::Storage;
@@ -85,6 +85,13 @@ impl RunMember {
     pub fn existed(&self) -> bool {
         self.exit_code != Some(Kind::NotFound.exit_code())
     }
+
+    /// Its name as it was typed, and that of the collection that was saved. They differ for an alias.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        let saved = self.archive.as_ref().and_then(|it| split_name(&it.file));
+        let saved = saved.map(|it| it.0).filter(|it| *it != self.name);
+        [self.name.as_str()].into_iter().chain(saved)
+    }
 }
 
 impl From<Entry> for SavedArchive {
@@ -121,12 +128,19 @@ impl RunRecord {
         self.collections.iter().find(|it| it.name == collection)
     }
 
-    /// True if the run has made this archive.
-    pub fn has(&self, entry: &Entry) -> bool {
-        let saved = self.member(&entry.collection);
-        saved
-            .and_then(|it| it.archive.as_ref())
-            .is_some_and(|it| it.seal == entry.seal)
+    /// True if the run has made the archive with this seal.
+    pub fn has(&self, seal: &str) -> bool {
+        let mut saved = self.collections.iter().flat_map(|it| &it.archive);
+        saved.any(|it| it.seal == seal)
+    }
+
+    /// True if it was to save all `is_wanted` collections of `other`, under whichever name, or has found them gone.
+    pub fn covers(&self, other: &RunRecord, is_wanted: impl Fn(&RunMember) -> bool) -> bool {
+        let own: HashSet<&str> = self.collections.iter().flat_map(RunMember::names).collect();
+        let is_later = self.order() > other.order();
+        let is_meant = |name: &str| own.contains(name) || is_later && self.selector.selects(name);
+        let mut wanted = other.collections.iter();
+        wanted.all(|it| !it.existed() || it.names().any(is_meant) || !is_wanted(it))
     }
 
     /// Sorts runs as they followed each other, also if a clock was wrong.
@@ -216,6 +230,26 @@ impl RunRecord {
         storage.put(&key(&name), bytes)?;
         Ok(name)
     }
+}
+
+/// The runs whose place no later one has taken, in the order of `newest_first`. An ended run takes the place of earlier
+/// ones of its cluster with the same selection, and of those that it covers.
+pub(crate) fn current<'a>(
+    newest_first: impl Iterator<Item = &'a RunRecord>,
+    is_wanted: impl Fn(&RunMember) -> bool,
+) -> Vec<&'a RunRecord> {
+    let (mut found, mut ended) = (Vec::<&RunRecord>::new(), BTreeSet::new());
+    for run in newest_first {
+        let covers = |later: &&RunRecord| {
+            later.end.is_some() && later.cluster == run.cluster && later.covers(run, &is_wanted)
+        };
+        let group = (&run.cluster, &run.selector);
+        if !ended.contains(&group) && !found.iter().any(covers) {
+            found.push(run);
+        }
+        ended.extend(run.end.map(|_| group));
+    }
+    found
 }
 
 fn key(file: &str) -> String {

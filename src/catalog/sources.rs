@@ -3,7 +3,7 @@
 //! Archives that share a trait, such as the name of a shard, have the same source. Sources that follow each other may be
 //! one collection that was created again. Sources whose archives alternate exist at the same time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// For each source the places of its archives, in order. The source that began first comes first.
 pub(crate) struct Sources(Vec<Vec<usize>>);
@@ -38,8 +38,24 @@ impl Sources {
         Sources(sources)
     }
 
-    /// The archives that can replace each other: one list for each of the sources that exist at the same time.
-    pub fn histories(&self) -> Vec<Vec<usize>> {
+    /// True if an alias has moved between the sources, perhaps back and forth. `by_alias` gives the collection of an
+    /// archive that was saved by an alias.
+    pub fn is_switched<'a>(&self, by_alias: impl Fn(usize) -> Option<&'a str>) -> bool {
+        let ends = self.ends();
+        let names = BTreeSet::from_iter(ends.iter().filter_map(|at| by_alias(*at)));
+        ends.len() > 1 && names.len() == ends.len()
+    }
+
+    /// The archives that can replace each other, oldest first: one list for each of the sources that exist at the same
+    /// time.
+    pub fn histories<'a>(&self, by_alias: impl Fn(usize) -> Option<&'a str>) -> Vec<Vec<usize>> {
+        if self.is_switched(by_alias) {
+            return vec![Vec::from_iter(BTreeSet::from_iter(self.0.concat()))];
+        }
+        self.overlapping()
+    }
+
+    fn overlapping(&self) -> Vec<Vec<usize>> {
         let mut histories: Vec<Vec<usize>> = Vec::new();
         for source in &self.0 {
             let ended = histories.iter_mut().filter(|it| it.last() < source.first());
@@ -60,7 +76,7 @@ impl Sources {
                 Some([*other.iter().rfind(|it| *it < end)?, *after])
             })
         };
-        self.histories()
+        self.overlapping()
             .iter()
             .filter_map(around)
             .flatten()

@@ -51,9 +51,10 @@ pub(crate) use driver::partitioned::{
     add_up_shares, delete_empty_logs, log_of_whole, logs_of_wholes,
 };
 pub(crate) use inventory::{
-    ArchiveChoice, Baseline, CheckedCollection, ChosenArchives, ListedRun, Remains, RestorePoint,
-    SAME_COMMAND, Shrinkage, check_collections, choose_archives, list_drills, list_runs, minute,
-    plan_retirement, quoted, replace_archives, warn_of_shrinkage,
+    ArchiveChoice, CheckedCollection, CheckedScope, ChosenArchives, ListedRun, Remains,
+    RestorePoint, SAME_COMMAND, SAME_SERVER, Shrinkage, check_collections, choose_archives,
+    list_drills, list_runs, minute, plan_retirement, quoted, replace_archives,
+    warn_of_losses_before,
 };
 pub use inventory::{
     Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
@@ -76,12 +77,14 @@ pub use released::{
 pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels, Retry};
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::drill::{DrillResult, drill_groups};
+pub(crate) use restore::everything::{EarlierRestore, Triage};
 pub(crate) use restore::{has_waiting_restore, remedy_for_unreadable, use_other_archives};
 pub(crate) use run::jobs::{
     Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
 pub(crate) use run::recorded::{Endpoint, Recorded};
+pub(crate) use run::released_runs::has_unlabelled_backup;
 pub use session::pipes;
 pub(crate) use session::server::{Server, Servers};
 pub use session::subset::Subset;

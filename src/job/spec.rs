@@ -204,13 +204,21 @@ impl Identity {
     /// The setting of a backup that names its cluster.
     pub(crate) const CLUSTER_LABEL: &str = "cluster label";
 
+    /// The setting of a restore of everything that names its destination. It stands for the source and the target.
+    pub(crate) const EVERYTHING: &str = "everything of";
+
+    fn ends(&self) -> [&str; 2] {
+        let everything = self.setting(Self::EVERYTHING);
+        everything.map_or([&self.source, &self.target], |it| [it, ""])
+    }
+
     /// The setting of a backup that only creates objects.
     pub(crate) const APPEND_ONLY: &str = "destination";
 
     /// True if both jobs have the same verb, source and target, whatever their settings. Only one such job may be
     /// unfinished. The label of a cluster is a part of the source.
     pub fn is_about_the_same(&self, other: &Identity) -> bool {
-        (self.kind, &self.source, &self.target) == (other.kind, &other.source, &other.target)
+        (self.kind, self.ends()) == (other.kind, other.ends())
             && self.setting(Self::CLUSTER_LABEL) == other.setting(Self::CLUSTER_LABEL)
     }
 
@@ -218,10 +226,8 @@ impl Identity {
     pub fn key(&self) -> String {
         let mut hasher = blake3::Hasher::new();
         let (kind, label) = (self.kind.to_string(), self.setting(Self::CLUSTER_LABEL));
-        for part in [kind.as_str(), &self.source, &self.target]
-            .into_iter()
-            .chain(label)
-        {
+        let [source, target] = self.ends();
+        for part in [kind.as_str(), source, target].into_iter().chain(label) {
             hasher.update(&(part.len() as u64).to_le_bytes());
             hasher.update(part.as_bytes());
         }

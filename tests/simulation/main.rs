@@ -11,6 +11,7 @@ mod application;
 mod archives;
 mod campaign;
 mod commands;
+mod disasters;
 mod faults;
 mod findings;
 mod judge;

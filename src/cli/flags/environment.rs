@@ -45,7 +45,7 @@ pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
 /// must not leave collections out of a restore. A variable that protects or reports is never ignored.
 pub(super) const IGNORED: &[(&str, &str)] = &[
     ("col create", "replication-factor shards vectorizer"),
-    ("col restore", "exclude switch-alias"),
+    ("col restore", "all exclude switch-alias"),
     ("col copy", "tenant-for-all"),
     ("col check", "tenant skip-inactive resume"),
     ("backups check", "exclude"),

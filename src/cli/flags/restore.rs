@@ -21,7 +21,7 @@ use crate::storage::Destination;
 /// The job whose rejects are sent again has these settings.
 const NOT_WITH_RETRIES: &str = "files names name_suffix skip_data merge on_conflict force schema schema_patch vectorizer \
     replication_factor shards tenants filter ids properties skip_vectors revectorize skip_references \
-    verify from latest flat derive_ids tenant_for_all coerce_dates id_column vector_column run at \
+    verify from all latest flat derive_ids tenant_for_all coerce_dates id_column vector_column run at \
     exclude cluster_label use_archive with_access partition column properties_from vector_type \
     replace backup_to switch_alias";
 
@@ -31,14 +31,14 @@ const NOT_WITH_RETRIES: &str = "files names name_suffix skip_data merge on_confl
 /// the reason, and the exit code is 3.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
+    elysiactl col restore --from ./backups --all --verify --resume\n  \
     elysiactl col restore --from ./backups --latest Article --verify --resume\n  \
-    elysiactl col restore --from ./backups --run latest --verify --resume\n  \
     elysiactl col restore ./backups/Article_full_20260201_103000.json --name ArticleCopy")]
 #[command(mut_arg("vectorizer", |it| it.conflicts_with("revectorize")))]
 pub(crate) struct RestoreArgs {
     /// Archives: paths, a glob, or @FILE; with --from also ids, `latest` or `latest:COLLECTION`; `-` is standard input.
     /// With --latest, --run or --at: collections
-    #[arg(value_name = "FILE", required_unless_present_any = ["latest", "run", "at", "retry_rejects"])]
+    #[arg(value_name = "FILE", required_unless_present_any = ["all", "latest", "run", "at", "retry_rejects"])]
     pub files: Vec<String>,
     /// Print the plan and change nothing
     #[arg(long)]
@@ -118,13 +118,17 @@ pub(crate) struct ChoiceFlags {
     /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
+    /// Restore the last saved state of a server: every collection that was not deleted, with its aliases. Fills
+    /// collections that exist and are empty
+    #[arg(long, requires = "from", conflicts_with_all = ["files", "latest", "run"])]
+    pub all: bool,
     /// Restore the last complete archive of each collection at --from
     #[arg(long, requires = "from")]
     pub latest: bool,
     /// Take exactly the archives of this run: an id from `backups ls --runs`, or `latest`
     #[arg(long, value_name = "ID", requires = "from", conflicts_with_all = ["latest", "at"])]
     pub run: Option<String>,
-    /// Take the last run that has ended by this time, such as "2026-02-01 10:30" (UTC), or 3d for three days ago
+    /// Take the last run, or with --all the last state, from before this time, such as "2026-02-01 10:30" (UTC), or 3d for three days ago
     #[arg(long, value_name = "TIME", value_parser = values::time, requires = "from", conflicts_with = "latest")]
     pub at: Option<Timestamp>,
     /// Take this archive instead of the chosen one of its collection: a path or an id; repeatable
@@ -141,7 +145,7 @@ pub(crate) struct ChoiceFlags {
 impl ChoiceFlags {
     /// True if the command names collections, and not archives.
     pub fn is_by_collection(&self) -> bool {
-        self.latest || self.run.is_some() || self.at.is_some()
+        self.all || self.latest || self.run.is_some() || self.at.is_some()
     }
 }
 
@@ -188,6 +192,16 @@ impl RestoreArgs {
             true => Ok(()),
             false => self.check_names(),
         }
+    }
+
+    /// True if collections go back together or not at all.
+    pub fn goes_back(&self) -> bool {
+        self.replace || !self.switch_alias.is_empty()
+    }
+
+    /// True if it may change what applications see of an existing collection.
+    pub fn changes_existing(&self) -> bool {
+        self.write.merge || self.goes_back()
     }
 
     /// Refuses new names that do not fit the archives, and a comparison that must fail.

@@ -11,6 +11,7 @@ use crate::cli::flags::restore::{ChoiceFlags, is_path};
 use crate::cli::flags::values::expand_list;
 use crate::commands::{self, ArchiveChoice, ChosenArchives, RestorePoint, Scope, apart};
 use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Reporter as _};
 use crate::journal::StateDir;
 use crate::model::CollectionName;
 use crate::storage::Destination;
@@ -72,6 +73,7 @@ impl Run {
         let choice = ArchiveChoice {
             replacements: self.replacements(&args.use_archive, Some(from)).await?,
             point: match (args.run.clone(), args.at) {
+                (_, time) if args.all => RestorePoint::Everything(time),
                 (Some(id), _) => RestorePoint::Run(id),
                 (None, Some(time)) => RestorePoint::At(time),
                 (None, None) => RestorePoint::Latest,
@@ -80,11 +82,17 @@ impl Run {
                 collections: names.to_vec(),
                 cluster: args.cluster_label.clone(),
             },
+            own_server: None,
             exclude: expand_list(&args.exclude)?,
         };
         let (session, from) = (self.looking_session()?, destination(from)?);
         let chosen = apart(move || commands::choose_archives(&session, &from, &choice)).await;
-        chosen.map_err(|error| self.with_same_command(error))
+        let chosen = chosen.map_err(|error| self.with_same_command(error))?;
+        for warning in &chosen.warnings {
+            self.screen
+                .event(&Event::Warning(&self.with_same_server(warning)));
+        }
+        Ok(chosen)
     }
 
     /// The paths of the archives that `--use-archive` names.

@@ -65,6 +65,13 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     if archive.keep_last.is_none() && keep_periods == KeptPeriods::default() {
         archive.keep_tags.clear();
     }
+    // Two profiles that share a destination and a state directory would otherwise share their jobs and their locks.
+    let address = ends.main.connection.address()?;
+    if run.from_profile.table.is_some()
+        && !commands::has_unlabelled_backup(&session.state, &address)?
+    {
+        archive.cluster_label.get_or_insert(address);
+    }
     let options = |name| BackupOptions {
         format: format(&archive),
         codec: codec(&archive),

@@ -15,8 +15,8 @@ use crate::cli::flags::backups::{
 };
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
-    self, Archived, CheckedCollection, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope,
-    Session, Verdict, apart, minute,
+    self, Archived, CheckedCollection, CheckedScope, Fate, PrunePlan, PruneRequest, PrunedArchives,
+    Scope, Session, Verdict, apart, minute,
 };
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -252,7 +252,12 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     let (scope, age) = (scope(&args.scope), args.max_age);
     let drills = RequiredDrills::read(args.max_drill_age, &session, &from).await?;
     let exclude = expand_list(&args.exclude)?;
-    let check = move || commands::check_collections(&session, &from, &scope, &exclude, age, now);
+    let scope = CheckedScope {
+        scope,
+        own_server: run.from_profile.server.clone(),
+        exclude,
+    };
+    let check = move || commands::check_collections(&session, &from, &scope, age, now);
     let found = apart(check).await?;
     let row = |it| [fresh_row(it, now), drills.values(it)].concat();
     let rows = found.iter().map(row).collect();
@@ -352,9 +357,12 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     }
     // The jobs are only read, and their disk may be the one that is full.
     let session = run.plain_session(StateDir::look(&run.state_dir()?), GRACE)?;
+    let mut scope = scope(&args.scope);
+    // The retention of a profile is that of its own server.
+    scope.cluster = scope.cluster.or(run.from_profile.server.clone());
     let request = PruneRequest {
         from: destination(&args.scope.from)?,
-        scope: scope(&args.scope),
+        scope,
         groups_of: Vec::new(),
         policy: args.policy(),
     };

@@ -39,7 +39,7 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
         with_references: !args.skip_references,
     };
     let (names, cluster) = (selector.names.clone(), args.scope.cluster_label.clone());
-    let exclude = args.exclude.clone();
+    let (exclude, own_server) = (args.exclude.clone(), run.from_profile.server.clone());
     let groups = apart(move || {
         let latest = |collections, exclude| {
             let cluster = cluster.clone();
@@ -49,6 +49,7 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
                     cluster,
                 },
                 exclude,
+                own_server: own_server.clone(),
                 ..ArchiveChoice::default()
             };
             commands::choose_archives(&session, &from, &choice).map(|chosen| chosen.paths)

@@ -18,6 +18,7 @@ use crate::cli::flags::{CommandLine, Environment, Refusal, env_file, values, var
 use crate::commands;
 use crate::commands::request::KeptPeriods;
 use crate::error::{Error, Kind, Result};
+use crate::weaviate::Connection;
 
 const BACKUP: &str = "col backup";
 const STATUS: &str = "status";
@@ -32,6 +33,8 @@ pub(super) struct FromProfile {
     pub table: Option<BackupTable>,
     /// True if a backup goes to the destination of the table, and the user has not typed it.
     pub is_output_implied: bool,
+    /// The address of the server whose backups the table describes.
+    pub server: Option<String>,
     pub periods: KeptPeriods,
     pub keep_jobs: Option<Duration>,
     pub warnings: Vec<String>,
@@ -106,6 +109,12 @@ impl FromProfile {
         let is_own =
             given.is_none_or(|it| place_of(&it) == table.text("output").and_then(place_of));
         self.table = is_own.then(|| table.clone());
+        let url = profile.url.as_deref().filter(|_| is_own);
+        self.server = url.and_then(|it| {
+            Connection::to(Address::parse(it).ok()?.to_string())
+                .address()
+                .ok()
+        });
         match path.as_str() {
             BACKUP => self.complete_backup(draft, table, profile.append_only, environment)?,
             "jobs prune" => add(draft, table, "keep_jobs"),
@@ -202,7 +211,7 @@ fn add(draft: &mut Draft<'_>, table: &BackupTable, keys: &str) {
 }
 
 fn is_by_collection(draft: &Draft<'_>) -> bool {
-    ["latest", "run", "at"].iter().any(|flag| draft.has(flag))
+    draft.is_typed("all") || ["latest", "run", "at"].iter().any(|flag| draft.has(flag))
 }
 
 /// True if none of the archives can be meant as a file.

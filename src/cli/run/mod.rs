@@ -26,6 +26,7 @@ mod pipes;
 mod replicas;
 mod request;
 mod restore;
+mod restore_all;
 mod rows;
 mod runs;
 mod same_command;

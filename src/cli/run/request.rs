@@ -113,6 +113,9 @@ impl Run {
         mut request: Request,
     ) -> Result<Done> {
         ends.check_protected(&request.work.needs())?;
+        self.screen
+            .names
+            .set_server(self.profile_flags() + &self.server_flags());
         request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
         self.done(runner.run(&request).await)

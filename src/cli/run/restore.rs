@@ -17,12 +17,12 @@ use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::clear::BackupFirst;
 use crate::commands::request::LeftOut;
 use crate::commands::{
-    self, Baseline, Reshape, RestoreOperation, SAME_COMMAND, Session, Shrinkage, apart, minute,
-    quoted,
+    self, ChosenArchives, Reshape, RestoreOperation, SAME_COMMAND, Session, Shrinkage, apart,
+    minute, quoted,
 };
 use crate::count::counted;
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::event::Plan;
+use crate::event::{Event, Plan, Reporter as _};
 use crate::model::{CollectionName, Definition, Renames};
 use crate::storage::{hurried, read_small_text};
 use crate::weaviate::with_names;
@@ -52,10 +52,20 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 }
 
 async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
-    let args = &with_paths(run, args).await?;
-    let goes_back = args.replace || !args.switch_alias.is_empty();
-    let asks = args.write.merge || goes_back;
-    let first = backup_first(run, args)?;
+    let (typed, mut chosen) = (args, ChosenArchives::default());
+    match &args.choice.from {
+        Some(from) if args.choice.is_by_collection() => {
+            chosen = run.choose_archives(&args.files, &args.choice, from).await?;
+        }
+        _ => chosen.paths = named_paths(run, &args.files, &args.choice).await?,
+    }
+    // A merge is asked about as a whole.
+    if let Some((_, error)) = chosen.held.drain(..).next() {
+        return Err(error.with_kept("nothing was changed"));
+    }
+    let args = &with_files(args, &chosen.paths)?;
+    backup_first(run, args)?;
+    let asks = args.changes_existing();
     let purpose = if asks {
         Purpose::Destroy
     } else {
@@ -64,6 +74,74 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let ends = Connections::to(run.connect(purpose)?);
     let mut session = run.session(&args.job.tuning, &args.resume)?;
     run.look_first(&mut session, args.force || !asks || args.resume.resume);
+    let (mut requests, mut left_out) = open_archives(run, &session, &ends, args, &chosen)?;
+    let operation = |all: &[RestoreOptions]| {
+        RestoreOperation::open(&session, &ends.servers().main, all.to_vec())
+    };
+    let mut dropped = BTreeSet::new();
+    if !left_out.is_empty() && !requests.is_empty() {
+        // Those that refer to a collection whose archive cannot be read.
+        for (place, error) in operation(&requests)?.without_targets().await? {
+            let file = requests[place].archive.display().to_string();
+            left_out.push(LeftOut::of(&file, &error));
+            dropped.insert(place);
+        }
+    }
+    if asks
+        && args.choice.is_by_collection()
+        && !args.selection.tenants.is_empty()
+        && requests.len() > 1
+    {
+        for place in operation(&requests)?.untouched_by_tenants().await? {
+            let archived = requests[place]
+                .opened
+                .as_ref()
+                .map(|it| &it.header().collection);
+            if let Some(name) =
+                archived.filter(|it| !typed.files.iter().any(|word| is_name(word, it)))
+            {
+                run.screen.event(&Event::Note(&format!(
+                    "`{name}` has no tenants, and stays as it is"
+                )));
+                dropped.insert(place);
+            }
+        }
+    }
+    let mut place = 0..;
+    requests.retain(|_| place.next().is_none_or(|place| !dropped.contains(&place)));
+    if args.choice.is_by_collection() {
+        confirm_empty(run, &session, args, &chosen.emptied).await?;
+    } else {
+        warn_of_losses(&session, &requests).await?;
+    }
+    run.carry_out(&session, &ends, request_of(run, args, requests, left_out)?)
+        .await
+}
+
+pub(super) fn request_of(
+    run: &Run,
+    args: &RestoreArgs,
+    mut requests: Vec<RestoreOptions>,
+    left_out: Vec<LeftOut>,
+) -> Result<Request> {
+    // The order in which the archives are named is no part of the job.
+    commands::sort_by_path(&mut requests, |options| &options.archive)?;
+    let mut request = Request::restore(requests).limits(run.limits(&args.job, Limits::default())?);
+    (request.is_forced, request.left_out) = (args.force, left_out);
+    request.access = args.access.options()?;
+    request.limits.skips_index_wait = args.write.no_wait_for_index;
+    Ok(request)
+}
+
+/// The options for each collection of the files, and the files that the others can do without.
+pub(super) fn open_archives(
+    run: &Run,
+    session: &Session,
+    ends: &Connections,
+    args: &RestoreArgs,
+    chosen: &ChosenArchives,
+) -> Result<(Vec<RestoreOptions>, Vec<LeftOut>)> {
+    let first = backup_first(run, args)?;
     let (mut left_out, mut requests) = (Vec::new(), Vec::new());
     let (mut files, mut archived) = (Vec::new(), Vec::new());
     for file in &args.files {
@@ -73,14 +151,14 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let columns = args.columns()?;
     let open = |file: &PathBuf| {
         let file = file.display().to_string();
-        let all = options_of_all(&session, args, &columns, &file, &ends.main.protect);
+        let all = options_of_all(session, args, &columns, &file, &ends.main.protect);
         all.into_iter().map(move |found| (file.clone(), found))
     };
     let (files, opened): (Vec<_>, Vec<_>) = files.iter().flat_map(open).unzip();
     for (file, found) in files.iter().zip(opened) {
         if let Err(error) = &found
             && error.kind() == Kind::Difference
-            && let Some(hint) = commands::remedy_for_unreadable(&session, Path::new(file))
+            && let Some(hint) = commands::remedy_for_unreadable(session, Path::new(file))
         {
             return Err(Error::new(error.kind(), error.message())
                 .with_kept("nothing was written")
@@ -93,11 +171,16 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
                     backup_to: first.backup_to.clone(),
                     encrypt_to: first.encrypt_to.clone(),
                     is_append_only: first.is_append_only,
+                    moved_aliases: chosen
+                        .moved_aliases
+                        .get(&request.archive)
+                        .cloned()
+                        .unwrap_or_default(),
                     ..request
                 });
             }
             // Collections go back together or not at all.
-            Err(error) if goes_back => return Err(error),
+            Err(error) if args.goes_back() => return Err(error),
             // Without its name, references to its collection would keep the old name and lead to the original.
             Err(error)
                 if files.len() > 1 && (args.name_suffix.is_some() || !args.names.is_empty()) =>
@@ -116,28 +199,8 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         check_old_names(args, &archived)?;
         assign_aliases(&args.switch_alias, &archived, &mut requests)?;
         rename_in_schemas(&archived, &mut requests)?;
-    } else if !requests.is_empty() {
-        // Those that refer to a collection whose archive cannot be read.
-        let server = ends.servers().main;
-        let waiting = RestoreOperation::open(&session, &server, requests.clone())?
-            .without_targets()
-            .await?;
-        let places: BTreeSet<usize> = waiting.iter().map(|(place, _)| *place).collect();
-        for (place, error) in waiting {
-            let file = requests[place].archive.display().to_string();
-            left_out.push(LeftOut::of(&file, &error));
-        }
-        let mut place = 0..;
-        requests.retain(|_| place.next().is_none_or(|place| !places.contains(&place)));
     }
-    confirm_shrinkage(run, &session, args, &requests).await?;
-    // The order in which the archives are named is no part of the job.
-    commands::sort_by_path(&mut requests, |options| &options.archive)?;
-    let mut request = Request::restore(requests).limits(run.limits(&args.job, Limits::default())?);
-    (request.is_forced, request.left_out) = (args.force, left_out);
-    request.access = args.access.options()?;
-    request.limits.skips_index_wait = args.write.no_wait_for_index;
-    run.carry_out(&session, &ends, request).await
+    Ok((requests, left_out))
 }
 
 fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
@@ -198,15 +261,7 @@ fn assign_aliases(
 }
 
 /// The same arguments with the paths of archives that are named in another way.
-async fn with_paths(run: &Run, args: &RestoreArgs) -> Result<RestoreArgs> {
-    let paths = match &args.choice.from {
-        Some(from) if args.choice.is_by_collection() => {
-            run.choose_archives(&args.files, &args.choice, from)
-                .await?
-                .paths
-        }
-        _ => named_paths(run, &args.files, &args.choice).await?,
-    };
+pub(super) fn with_files(args: &RestoreArgs, paths: &[PathBuf]) -> Result<RestoreArgs> {
     let args = RestoreArgs {
         files: paths
             .iter()
@@ -224,7 +279,7 @@ async fn named_paths(run: &Run, words: &[String], flags: &ChoiceFlags) -> Result
     // The variable narrows a choice. An archive that is named needs none.
     let is_typed = !run.line.globals.variables.contains_key("cluster-label");
     if !flags.exclude.is_empty() || flags.cluster_label.is_some() && is_typed {
-        let message = "--exclude and --cluster-label need --latest, --run or --at";
+        let message = "--exclude and --cluster-label need --all, --latest, --run or --at";
         return Err(
             Error::new(Kind::Usage, message).with_hint("name only the archives that you want")
         );
@@ -242,36 +297,32 @@ async fn named_paths(run: &Run, words: &[String], flags: &ChoiceFlags) -> Result
     Ok(paths)
 }
 
-/// Warns about archives that have lost most of their objects. `--run` and `--at` ask before they restore an empty one.
-async fn confirm_shrinkage(
+/// Warns about the named archives that come after a loss.
+async fn warn_of_losses(session: &Session, requests: &[RestoreOptions]) -> Result<()> {
+    let is_ours = |it: &&RestoreOptions| it.opened.as_ref().is_some_and(Archive::is_ours);
+    let paths = Vec::from_iter(requests.iter().filter(is_ours).map(|it| it.archive.clone()));
+    let session = session.clone();
+    apart(move || {
+        commands::warn_of_losses_before(&session, &paths);
+        Ok(())
+    })
+    .await
+}
+
+/// `--run` and `--at` ask before they restore an archive that a loss has left empty.
+async fn confirm_empty(
     run: &Run,
     session: &Session,
     args: &RestoreArgs,
-    requests: &[RestoreOptions],
+    empty: &[Shrinkage],
 ) -> Result<()> {
-    let is_ours = |it: &&RestoreOptions| it.opened.as_ref().is_some_and(Archive::is_ours);
-    let paths: Vec<PathBuf> = requests
-        .iter()
-        .filter(is_ours)
-        .map(|it| it.archive.clone())
-        .collect();
-    let looking = session.clone();
-    let look = move || {
-        Ok(commands::warn_of_shrinkage(
-            &looking,
-            &paths,
-            Baseline::LastWithObjects,
-        ))
-    };
-    let mut empty: Vec<Shrinkage> = apart(look).await?;
-    empty.retain(|it| it.later.object_count == 0);
     let flags = &args.choice;
     let is_confirmed = args.force || args.dry_run || args.skip_data;
     if empty.is_empty() || is_confirmed || flags.run.is_none() && flags.at.is_none() {
         return Ok(());
     }
     let (mut plan, mut earlier_flags) = (Plan::new("restore empty archives"), String::new());
-    for Shrinkage { later, earlier } in &empty {
+    for Shrinkage { later, earlier } in empty {
         let count = counted(earlier.object_count, "object");
         plan.words(
             &later.collection,

@@ -3,7 +3,7 @@
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::{Command, env_file};
 use crate::cli::run::Run;
-use crate::commands::{SAME_COMMAND, has_waiting_restore, quoted};
+use crate::commands::{SAME_COMMAND, SAME_SERVER, has_waiting_restore, quoted};
 use crate::error::Error;
 use crate::journal::StateDir;
 
@@ -25,7 +25,12 @@ impl Run {
             words.push("--resume".to_owned());
         }
         let command = format!("elysiactl {}", words.join(" "));
-        error.map_texts(|text| text.replace(SAME_COMMAND, &command))
+        error.map_texts(|text| self.with_same_server(&text.replace(SAME_COMMAND, &command)))
+    }
+
+    /// Completes the other commands in a text with the flags that reach the same server.
+    pub(super) fn with_same_server(&self, text: &str) -> String {
+        text.replace(SAME_SERVER, &(self.profile_flags() + &self.server_flags()))
     }
 }
 

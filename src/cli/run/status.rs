@@ -34,6 +34,8 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
         words: remedy_words(run, args, &selector, &from),
         from: from.into(),
         label: args.scope.cluster_label.clone(),
+        is_of_profile: run.from_profile.table.is_some(),
+        is_narrowed: is_narrowed(run, &selector),
         selector,
         max_age: args.max_age,
         max_drill_age: args.max_drill_age,
@@ -48,6 +50,12 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
             format!("found {}", counted(count as u64, "problem")),
         )),
     }
+}
+
+/// True if the selection is not that of the profile.
+fn is_narrowed(run: &Run, selector: &Selector) -> bool {
+    let table = run.from_profile.table.clone().unwrap_or_default();
+    selector.names != table.words("collections") || selector.exclude != table.words("exclude")
 }
 
 /// Leaves out what the profile says.
@@ -71,29 +79,25 @@ fn remedy_words(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -
     if !selector.exclude.is_empty() && selector.exclude != table.words("exclude") {
         backup += &format!(" --exclude {}", quoted(&selector.exclude.join(",")));
     }
+    let mut output = String::new();
     for key in ["activate_tenants", "verify", "resume"] {
-        if !table.is_on(key) {
-            backup += &format!(" --{}", key.replace('_', "-"));
+        let is_contradicted = key == "activate_tenants" && table.is_on("skip_inactive");
+        if !table.is_on(key) && !is_contradicted {
+            output += &format!(" --{}", key.replace('_', "-"));
         }
     }
+    output += &(place("output") + &run.repeated_paths("state_dir checkpoint"));
     let label = args.scope.cluster_label.as_deref();
     let label = label.filter(|it| Some(*it) != table.text("cluster_label"));
     RemedyWords {
         profile: run.profile_flags(),
-        server: run.repeated("url grpc_url")
-            + run
-                .repeated_paths("api_key_file token_file ca_cert client_cert client_key")
-                .as_str(),
+        server: run.server_flags(),
         from: place("from"),
         label: label
             .map(|it| format!(" --cluster-label {}", quoted(it)))
             .unwrap_or_default(),
-        backup: [
-            backup,
-            place("output"),
-            run.repeated_paths("state_dir checkpoint"),
-        ]
-        .concat(),
+        backup: backup + &output,
+        output,
     }
 }
 
@@ -104,6 +108,12 @@ impl Run {
         let file = self.environment.get(env_file::USED);
         flags.extend(file.map(|it| format!(" --env-file {}", quoted(it))));
         flags
+    }
+
+    /// The flags that reach the server, besides those of the profile.
+    pub(super) fn server_flags(&self) -> String {
+        let files = self.repeated_paths("api_key_file token_file ca_cert client_cert client_key");
+        self.repeated("url grpc_url") + &files
     }
 
     /// Those of these flags that are given, for a printed command. They are named as their members.
@@ -167,11 +177,8 @@ fn lines(finding: &Finding) -> String {
         finding.topic,
         clean(&finding.message)
     );
-    text.extend(
-        finding
-            .remedy
-            .iter()
-            .map(|it| format!("\n{:22}fix: {}", "", clean(it))),
-    );
+    let label = if mark == "ok" { "" } else { "fix: " };
+    let remedy = finding.remedy.iter();
+    text.extend(remedy.map(|it| format!("\n{:22}{label}{}", "", clean(it))));
     text
 }

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 
 use serde_json::Value;
 
+use crate::commands::SAME_SERVER;
 use crate::error::Error;
 use crate::event::Plan;
 use crate::sync::Mutex;
@@ -19,6 +20,8 @@ pub struct Names {
     place: OnceLock<String>,
     /// The same for the archives.
     destination: OnceLock<String>,
+    /// The flags that reach the server of a command that is typed. A resumed job does not know them.
+    server: OnceLock<String>,
 }
 
 /// How the printed commands begin that need the place of the jobs.
@@ -47,6 +50,10 @@ impl Names {
         }
     }
 
+    pub(crate) fn set_server(&self, flags: String) {
+        self.server.get_or_init(|| flags);
+    }
+
     /// Completes the commands between backticks.
     fn with_place(&self, text: &str) -> Option<String> {
         let complete = |span: &str| {
@@ -55,7 +62,11 @@ impl Names {
             let lists = span.starts_with("elysiactl backups ls") && !span.contains(" --from ");
             let place = self.place.get().filter(|_| is_about_jobs && !has_place);
             let flag = place.or(self.destination.get().filter(|_| lists));
-            [span, flag.map_or("", String::as_str)].concat()
+            let span = span.replace(
+                SAME_SERVER,
+                self.server.get().map_or(SAME_SERVER, String::as_str),
+            );
+            span + flag.map_or("", String::as_str)
         };
         let spans = text.contains("`elysiactl ").then(|| text.split('`'))?;
         Some(spans.map(complete).collect::<Vec<_>>().join("`"))

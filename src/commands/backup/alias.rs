@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::catalog::ALIAS_TAG;
 use crate::commands::backup::request::identity;
 use crate::commands::driver::Driver;
-use crate::commands::inventory::alias_tag::ALIAS_TAG;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};

@@ -8,14 +8,14 @@ use crate::archive::encryption::Encryption;
 use crate::archive::{
     Contents, Ending, Entries, Features, Format, Header, Opening, SinkOptions, UnfinishedArchive,
 };
-use crate::catalog::twin_of;
+use crate::catalog::{HALF_FILLED_TAG, twin_of};
 use crate::commands::backup::completeness::{notes, unlisted_objects};
 use crate::commands::backup::facts::{BackupFacts, Census, Created};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::lineage::{open_base, workspace};
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::traits::TRAITS;
-use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, SERVER_VERSION};
+use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, FILLER, SERVER_VERSION};
 use crate::commands::live::identity::replicas;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -165,6 +165,11 @@ impl Backup<'_> {
         // Every run must create the same header, also after the server has moved.
         let address = CLUSTER.of(&self.state)?.unwrap_or_default();
         self.request.labels.write(&mut header.options, &address);
+        let filler = FILLER.of(&self.state)?;
+        header
+            .options
+            .tags
+            .extend(filler.map(|job| format!("{HALF_FILLED_TAG}{job}")));
         Ok(header)
     }
 

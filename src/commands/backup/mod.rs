@@ -48,6 +48,7 @@ use super::session::server::Server;
 use super::session::shares::{Part, SHARE};
 use super::session::{Claimed, Outcome, Running, Session, Unfinished, is_published};
 use crate::error::{Error, Kind, Result};
+use crate::job::JobId;
 use crate::job::{Bounds, Identity};
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::pipe::Selection;
@@ -69,6 +70,8 @@ use tenants::Roster;
 
 /// The address of the server at the start of the job, which may have moved since then.
 const CLUSTER: Note<String> = Note::named("cluster");
+/// The job that was still filling the collection when the backup started.
+const FILLER: Note<String> = Note::named("filler");
 /// The server's version.
 const SERVER_VERSION: Note<String> = Note::named("version");
 
@@ -215,6 +218,7 @@ struct BackupPlan {
     /// True if the job replaces one that missed some objects.
     reads_again: bool,
     lineage: Lineage,
+    filler: Option<JobId>,
 }
 
 impl Operation for BackupOperation<'_> {
@@ -235,7 +239,7 @@ impl Operation for BackupOperation<'_> {
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<BackupPlan> {
         let (session, request, client) = (self.session, self.request, &self.client);
         let found = lookup::find_to_move(session, client, &request.collection).await?;
-        warn_of_unfinished_writers(session, client, &request.collection).await?;
+        let filler = warn_of_unfinished_writers(session, client, &request.collection).await?;
         let selection = request.subset.selection(&found.definition)?;
         let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
         let mut at_start = None;
@@ -273,6 +277,8 @@ impl Operation for BackupOperation<'_> {
             },
             selection,
             reads_again,
+            // The backup before a `--replace` is a step of the job that it would name.
+            filler: filler.filter(|_| !self.is_before_clear),
         })
     }
 
@@ -384,6 +390,9 @@ impl Operation for BackupOperation<'_> {
             traits::note(state, self.session, client.address(), seen, &marks);
             seen.note_selection(state);
             request::note_wishes(request, state);
+            if let Some(job) = &plan.filler {
+                FILLER.set(state, &job.to_string());
+            }
             if *reads_again {
                 READ_AGAIN.set(state);
             }

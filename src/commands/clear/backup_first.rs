@@ -7,6 +7,7 @@ use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup};
 use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
+use crate::commands::inventory::{SAME_SERVER, quoted};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::left_for_clear;
 use crate::commands::live::source::Inactive;
@@ -15,6 +16,7 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
+use crate::event::Event;
 use crate::journal::State;
 
 /// Makes the archive.
@@ -38,6 +40,11 @@ pub(super) async fn save(
             .await?;
     }
     saved.announce(session);
+    // The latest archive of the collection is another one, if this one holds only what is deleted.
+    session.reporter.event(&Event::Note(&format!(
+        "to undo the clear, run `elysiactl col restore {} --merge --on-conflict newer --verify{SAME_SERVER}`",
+        quoted(&saved.path)
+    )));
     Ok(ArchivedCopy {
         path: saved.path,
         last_update: saved.last_update,

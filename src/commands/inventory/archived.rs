@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::archive::{Archive, Assurance, Contents, short_name, tenants_hash};
-use crate::catalog::{Entry, Verification};
+use crate::catalog::{Entry, HALF_FILLED_TAG, InactiveTenants, Links, Verification};
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 use crate::weaviate::TenantStatus;
@@ -96,15 +96,6 @@ pub(super) fn stamp_of<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
     (stamp.find('_') == Some(8) && stamp.split('_').all(is_number)).then_some(stamp)
 }
 
-/// The collection and the rest of the name that a backup has given to an archive with objects.
-pub(super) fn split_name(file: &str) -> Option<(&str, &str)> {
-    let splits = ["_full_", "_diff_"].map(|word| file.rsplit_once(word));
-    splits
-        .into_iter()
-        .flatten()
-        .max_by_key(|(start, _)| start.len())
-}
-
 /// How the name of an archive with this start spells it.
 pub(super) fn stamp(start: jiff::Timestamp) -> String {
     start.strftime("%Y%m%d_%H%M%S").to_string()
@@ -115,6 +106,10 @@ pub(super) fn entry(archive: &Archive) -> Entry {
     let (header, (_, name)) = (archive.header(), archive.place());
     let options = &header.options;
     let mark = archive.assurance().and_then(Assurance::tag);
+    let is_half_filled = options
+        .tags
+        .iter()
+        .any(|it| it.starts_with(HALF_FILLED_TAG));
     Entry {
         // Only tests write archives without a job.
         id: match options.job.as_str() {
@@ -134,7 +129,7 @@ pub(super) fn entry(archive: &Archive) -> Entry {
         contents: header.contents.name().to_owned(),
         selection: selection(archive),
         cluster: options.cluster.clone(),
-        is_complete: archive.is_complete(),
+        is_complete: archive.is_complete() && !is_half_filled,
         tags: options
             .tags
             .iter()
@@ -147,8 +142,41 @@ pub(super) fn entry(archive: &Archive) -> Entry {
     }
 }
 
-/// What the archive is limited to. Two archives with the same text can replace each other.
-fn selection(archive: &Archive) -> String {
+/// The aliases and references of its collection; `None` if only the envelope of the archive is open.
+pub(super) fn links(archive: &Archive) -> Option<Links> {
+    if !archive.is_readable() {
+        return None;
+    }
+    let properties = archive.last_definition().references().unwrap_or_default();
+    let targets = properties.iter().flat_map(|it| it.targets());
+    Some(Links {
+        aliases: archive.aliases().to_vec(),
+        references: targets.map(ToString::to_string).collect(),
+    })
+}
+
+pub(super) fn inactive_tenants(archive: &Archive) -> InactiveTenants {
+    let is_cold = |status: &str| {
+        let status = serde_json::from_value::<TenantStatus>(status.into());
+        matches!(status, Ok(TenantStatus::Cold))
+    };
+    let (left_out, skipped) = (left_out(archive), archive.skipped_tenants());
+    let was_told = |name: &&str| skipped.contains(&(*name).to_owned());
+    if !chosen_parts(archive).is_empty() || !left_out.iter().all(was_told) {
+        InactiveTenants::None
+    } else if !left_out.is_empty() {
+        InactiveTenants::LeftOut
+    } else if archive.header().contents == Contents::Full
+        && (!archive.is_readable() || archive.tenants().iter().any(|it| is_cold(&it.status)))
+    {
+        InactiveTenants::Saved
+    } else {
+        InactiveTenants::None
+    }
+}
+
+/// What the user has limited the backup to.
+fn chosen_parts(archive: &Archive) -> Vec<String> {
     let options = &archive.header().options;
     let mut parts = Vec::new();
     if !options.tenants.is_empty() {
@@ -166,7 +194,12 @@ fn selection(archive: &Archive) -> String {
     if !options.vectors {
         parts.push("without vectors".to_owned());
     }
-    let left_out = left_out(archive);
+    parts
+}
+
+/// What the archive is limited to. Two archives with the same text can replace each other.
+fn selection(archive: &Archive) -> String {
+    let (mut parts, left_out) = (chosen_parts(archive), left_out(archive));
     if !left_out.is_empty() {
         // The names may be very many, and an archive that lacks other tenants holds other data.
         let hash = tenants_hash(left_out.iter().copied());

@@ -4,69 +4,20 @@
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::{Archive, short_name};
-use crate::catalog::{self, Entry, Verification};
-use crate::commands::inventory::archived::{
-    Archived, entry, entry_at, split_name, stamp, stamp_of,
-};
+use crate::catalog::{self, Entry, Verification, is_loss, split_name};
+use crate::commands::inventory::archived::{Archived, entry, entry_at, stamp, stamp_of};
+use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::session::Session;
-use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::storage::{self, Staging, Storage};
 
 /// The number of archives that are opened for a warning.
 const MOST_OPENED: usize = 60;
-
-/// An archive that is empty, or has under half of the objects of an earlier one.
-#[derive(Clone, Debug)]
-pub(crate) struct Shrinkage {
-    pub later: Entry,
-    pub earlier: Entry,
-}
-
-/// What an archive is compared with.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Baseline {
-    /// The archive before it, so that each loss is reported once.
-    Previous,
-    /// The last archive before it that has objects.
-    LastWithObjects,
-}
-
-impl Shrinkage {
-    /// `earlier` are the good archives of the same group, newest first.
-    fn of(
-        later: &Entry,
-        mut earlier: impl Iterator<Item = Entry>,
-        baseline: Baseline,
-    ) -> Option<Self> {
-        let earlier = earlier.find(|it| baseline == Baseline::Previous || it.object_count > 0)?;
-        (later.object_count.saturating_mul(2) < earlier.object_count).then(|| Shrinkage {
-            later: later.clone(),
-            earlier,
-        })
-    }
-}
-
-impl fmt::Display for Shrinkage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Shrinkage { later, earlier } = self;
-        write!(
-            f,
-            "`{}` has shrunk: `{}` holds {}, and the earlier `{}` holds {}",
-            later.collection,
-            later.file,
-            counted(later.object_count, "object"),
-            earlier.file,
-            grouped(earlier.object_count)
-        )
-    }
-}
 
 /// The folder or the bucket of some archives.
 struct Folder {
@@ -112,7 +63,7 @@ impl Folder {
             .filter(|name| **name != later.file && stamp_of(name, &later.collection).is_some());
         others.any(|name| {
             let count = self.counts.get_or_init(read).get(name);
-            count.is_none_or(|it| later.object_count.saturating_mul(2) < *it)
+            count.is_none_or(|it| is_loss(*it, later.object_count))
         })
     }
 
@@ -160,29 +111,18 @@ impl Folder {
     }
 }
 
-fn folder_of(archive: &Path) -> &Path {
+pub(super) fn folder_of(archive: &Path) -> &Path {
     archive.parent().unwrap_or(Path::new(""))
 }
 
-/// Warns about each of these archives that has lost most of its objects, and returns them. Also warns if a new one
-/// is no longer encrypted. What cannot be read is no reason for a warning.
-pub(crate) fn warn_of_shrinkage(
+/// Warns about each archive of a backup that has lost half of the objects of the one before it, or that is no longer
+/// encrypted. What cannot be read is no reason for a warning.
+pub(in crate::commands) fn compare_with_previous(
     session: &Session,
     archives: &[PathBuf],
-    baseline: Baseline,
-) -> Vec<Shrinkage> {
-    warn_of_shrinkage_among(session, archives, baseline, &NewArchives::default())
-}
-
-/// The same after backups, which know their `new` archives.
-pub(in crate::commands) fn warn_of_shrinkage_among(
-    session: &Session,
-    archives: &[PathBuf],
-    baseline: Baseline,
     new: &NewArchives,
-) -> Vec<Shrinkage> {
+) {
     let mut folders: BTreeMap<&Path, Option<Folder>> = BTreeMap::new();
-    let mut found = Vec::new();
     for path in archives {
         let folder = folders.entry(folder_of(path));
         if let Some(folder) = folder.or_insert_with_key(|path| Folder::read(session, path).ok())
@@ -190,22 +130,19 @@ pub(in crate::commands) fn warn_of_shrinkage_among(
                 .known(path)
                 .is_none_or(|later| folder.may_warn_of(&later))
             && let Ok(later) = new.entry_at(&folder.storage, path)
+            && let Some(earlier) = folder.of_group_before(&later, MOST_OPENED).next()
         {
-            let mut earlier = folder.of_group_before(&later, MOST_OPENED).peekable();
-            if let Some(last) = earlier.peek().filter(|it| folder.is_encrypted(it))
-                && baseline == Baseline::Previous
-                && !folder.is_encrypted(&later)
-            {
+            if folder.is_encrypted(&earlier) && !folder.is_encrypted(&later) {
                 session.warn(&format!(
                     "`{}` is not encrypted, and `{}` is; was --encrypt-to or --passphrase-file left out?",
-                    later.file, last.file
+                    later.file, earlier.file
                 ));
             }
-            found.extend(Shrinkage::of(&later, earlier, baseline));
+            if is_loss(earlier.object_count, later.object_count) {
+                session.warn(&Shrinkage { later, earlier }.to_string());
+            }
         }
     }
-    found.iter().for_each(|it| session.warn(&it.to_string()));
-    found
 }
 
 /// The next older good archive that can replace this one, with its path.

@@ -6,19 +6,17 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::catalog::{Entry, RunMember, RunRecord, is_in_future};
-use crate::commands::inventory::alias_tag::stored_name;
+use crate::catalog::{self, Absence, Choice, Chosen, current, is_in_future};
 use crate::commands::inventory::archived::Archived;
-use crate::commands::inventory::choice::describe;
 use crate::commands::inventory::history::GroupHistory;
-use crate::commands::inventory::listing::{Listing, none_at};
-use crate::commands::inventory::runs::{Runs, current};
-use crate::commands::inventory::{Scope, open};
+use crate::commands::inventory::listing::none_at;
+use crate::commands::inventory::loss::Shrinkage;
+use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::{Scope, accept_command, describe};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::model::Selector;
-use crate::storage::Storage;
 
 /// The last good archive of a collection.
 #[derive(Clone, Debug)]
@@ -44,6 +42,15 @@ pub(crate) struct CheckedCollection {
     pub damage: Option<String>,
 }
 
+/// What `backups check` judges.
+#[derive(Default)]
+pub(crate) struct CheckedScope {
+    pub scope: Scope,
+    /// The server that is meant if `scope` names none and this one has archives.
+    pub own_server: Option<String>,
+    pub exclude: Vec<String>,
+}
+
 /// The last good archive of each collection and cluster, and whether it is at most `max_age` old at the time `now`.
 pub fn check_fresh(
     session: &Session,
@@ -52,193 +59,192 @@ pub fn check_fresh(
     max_age: Duration,
     now: Timestamp,
 ) -> Result<Vec<Freshness>> {
-    let checked = check_collections(session, from, scope, &[], max_age, now)?;
+    let scope = CheckedScope {
+        scope: scope.clone(),
+        ..CheckedScope::default()
+    };
+    let checked = check_collections(session, from, &scope, max_age, now)?;
     Ok(checked.into_iter().map(|it| it.freshness).collect())
 }
 
-/// Like [`check_fresh`], without the collections that `exclude` selects.
+/// Like [`check_fresh`], with more to select by and more results.
 pub(crate) fn check_collections(
     session: &Session,
     from: &Path,
-    scope: &Scope,
-    exclude: &[String],
+    CheckedScope {
+        scope,
+        own_server,
+        exclude,
+    }: &CheckedScope,
     max_age: Duration,
     now: Timestamp,
 ) -> Result<Vec<CheckedCollection>> {
-    let storage = open(from, &session.context().policy)?;
-    let runs = Runs::read(session, &*storage, scope.cluster.as_deref())?;
-    let mut listing = Listing::read(&storage)?;
-    listing.warn(session);
-    if listing.archives.is_empty() && runs.0.is_empty() && scope.collections.is_empty() {
-        listing.check_readable(&[])?;
-        return Err(none_at(&*storage));
-    }
-    listing.file_under_aliases(&[&scope.collections[..], exclude]);
-    let mut exclude = exclude.to_vec();
-    if scope.collections.is_empty() {
-        exclude.extend(listing.superseded());
+    let stock = Stock::read(session, from)?;
+    let holdings = &stock.holdings;
+    stock.listing.warn(session);
+    if holdings.archives.is_empty() && holdings.runs.is_empty() && scope.collections.is_empty() {
+        return Err(none_at(&*stock.storage));
     }
     let selector = Selector {
         names: scope.collections.clone(),
         all: scope.collections.is_empty(),
-        exclude,
+        exclude: exclude.clone(),
         with_references: false,
     };
-    listing.exclude(&selector.exclude);
-    listing.check_readable(&scope.collections)?;
+    let mut servers = BTreeSet::from_iter(holdings.servers());
+    servers.extend(holdings.runs.iter().map(|run| run.cluster.as_str()));
+    let own = own_server.as_deref().filter(|it| servers.contains(it));
+    if let Some(server) = scope.cluster.as_deref().or(own) {
+        servers = BTreeSet::from([server]);
+    }
+    let choices = Vec::from_iter(servers.iter().map(|it| catalog::choose(holdings, it)));
     // A collection that was never backed up has no fresh archive.
     let as_stale = |error: Error| match error.kind() {
         Kind::NotFound => error.with_kind(Kind::Difference),
         _ => error,
     };
-    listing
+    stock
+        .listing
         .check_cluster(scope.cluster.as_deref())
         .map_err(as_stale)?;
-    listing.narrow(scope).map_err(as_stale)?;
-    for group in GroupHistory::all(&listing, &*storage, now) {
-        group.warn_of_sources(session);
-        group.warn_of_losses(session);
+    stock
+        .check_names(&choices, &scope.collections)
+        .map_err(as_stale)?;
+    let (mut all, mut files) = (BTreeMap::new(), BTreeSet::new());
+    for choice in &choices {
+        let mut selected = choice.selected(&selector);
+        selected.retain(|it| !(selector.all && choice.is_superseded(it.1)));
+        for (name, chosen) in &selected {
+            stock.check_readable(holdings, chosen)?;
+            let archives = choice.archives_named(name).into_iter();
+            files.extend(archives.map(|at| &holdings.entry(at).file));
+            if let Some(Absence::Deleted { run, .. }) = chosen.absence {
+                let run = describe(&holdings.runs[run]);
+                session.warn(&format!("`{name}` was not on the server during {run}"));
+            }
+        }
+        for it in judge_collections(session, &stock, choice, &selected, max_age, now)? {
+            let Freshness {
+                collection,
+                cluster,
+                ..
+            } = &it.freshness;
+            all.insert((collection.clone(), cluster.clone()), it);
+        }
     }
-    let all = judge_collections(
-        session,
-        &*storage,
-        &runs,
-        listing.archives,
-        &selector,
-        max_age,
-        now,
-    )?;
+    // Archives of earlier versions do not name their cluster: any newer one is about the same collection.
+    let named = all.keys().filter(|it| !it.1.is_empty());
+    let named = BTreeSet::from_iter(named.map(|it| it.0.clone()));
+    all.retain(|(collection, cluster), _| !cluster.is_empty() || !named.contains(collection));
+    for group in GroupHistory::all(&stock.listing, &*stock.storage, now) {
+        if group.has_any(|it| files.contains(&it.file)) {
+            group.warn_of_sources(session);
+        }
+    }
+    let mut losses = Vec::from_iter(holdings.losses.all());
+    losses.dedup_by_key(|it| it.before);
+    for shrinkage in losses.into_iter().map(|it| Shrinkage::of(holdings, it)) {
+        if files.contains(&shrinkage.later.file) {
+            let accept = accept_command(&*stock.storage, &shrinkage.earlier);
+            session.warn(&format!(
+                "{shrinkage}; that archive is kept until you run `{accept}`"
+            ));
+        }
+    }
     if all.is_empty() {
         return Err(
             Error::new(Kind::Difference, "no collection is left to check")
                 .with_hint("run `elysiactl backups ls` for a list of archives"),
         );
     }
-    Ok(all)
+    Ok(all.into_values().collect())
 }
 
-pub(super) fn is_recent(start: Timestamp, max_age: Duration, now: Timestamp) -> bool {
+pub(in crate::commands) fn is_recent(start: Timestamp, max_age: Duration, now: Timestamp) -> bool {
     let age = now.duration_since(start);
     !is_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
 }
 
-/// Judges the collections of these archives, and the selected ones that the runs were to save.
+/// Judges the archives that are chosen for these collections.
 pub(super) fn judge_collections(
     session: &Session,
-    storage: &dyn Storage,
-    runs: &Runs,
-    archives: Vec<Archived>,
-    selector: &Selector,
+    stock: &Stock,
+    choice: &Choice<'_>,
+    selected: &[(&str, &Chosen<'_>)],
     max_age: Duration,
     now: Timestamp,
 ) -> Result<Vec<CheckedCollection>> {
+    let (holdings, runs) = (&stock.holdings, &stock.holdings.runs);
     let is_recent = |start| is_recent(start, max_age, now);
-    let over = runs_that_are_over(session, runs, is_recent);
+    let over = runs_that_are_over(session, choice, is_recent);
     let mut damage = BTreeMap::new();
-    for run in current(over.iter().copied(), |_| true) {
-        match run.check_attachments(storage) {
+    for run in current(over.iter().rev().map(|at| &runs[*at]), |_| true) {
+        match run.check_attachments(&*stock.storage) {
             Err(error) if error.kind() == Kind::Difference => {
                 drop(damage.insert(&run.id, error.to_string()))
             }
             checked => checked?,
         }
     }
-    let mut all = good_archives(archives);
-    for run in current(runs.whole(), |_| true) {
-        // The archives of an old run may have been retired.
-        let is_expected = |it: &&RunMember| it.archive.is_none() || is_recent(run.started);
-        for member in run.collections.iter().filter(is_expected) {
-            if selector.selects(&member.name) {
-                all.entry((member.name.clone(), run.cluster.clone()))
-                    .or_default();
-            }
-        }
-    }
-    let judge = |((collection, cluster), mut archives): ((String, String), Vec<Archived>)| {
-        let archived = archives
-            .iter()
-            .map(|it| stored_name(&it.entry).to_owned())
-            .collect();
-        // An archive from the future does not hide a recent one.
-        let recent = archives
-            .iter()
-            .rposition(|it| is_recent(it.entry.timestamp));
-        archives.truncate(recent.map_or(usize::MAX, |at| at + 1));
-        let last = archives.pop();
-        let entry = last.as_ref().map(|it| &it.entry);
-        if let Some(entry) = entry {
-            warn_if_vanished(session, runs, entry);
-        }
-        let meant = over
-            .iter()
-            .find(|run| run.cluster == cluster && run.member(&collection).is_some());
-        let missed = meant.filter(|run| entry.is_none_or(|entry| runs.is_before(entry, run)));
-        let is_fresh = missed.is_none() && entry.is_some_and(|it| is_recent(it.timestamp));
+    // The archives of an old run may have been retired.
+    let is_expected = |(name, chosen): &&(&str, &Chosen<'_>)| {
+        chosen.expected_by.map(|at| &runs[at]).is_none_or(|run| {
+            is_recent(run.started) || run.member(name).is_some_and(|it| it.archive.is_none())
+        })
+    };
+    let judge = |(name, chosen): &(&str, &Chosen<'_>)| {
+        let archives = choice.archives_named(name);
+        let entries = || {
+            archives
+                .iter()
+                .chain(&chosen.archives)
+                .map(|at| holdings.entry(*at))
+        };
+        let meant = chosen.meant_by.iter().rfind(|it| over.contains(it));
+        let missed = meant.filter(|run| {
+            chosen
+                .newest
+                .is_none_or(|at| holdings.timeline.is_before(at, **run))
+        });
+        let last = chosen.newest.map(|at| stock.listing.archives[at].clone());
+        let names_server =
+            !chosen.meant_by.is_empty() || entries().any(|it| !it.cluster.is_empty());
         CheckedCollection {
-            archived,
-            missed_by: missed.map(|run| run.id.clone()),
-            damage: meant.and_then(|run| damage.get(&run.id).cloned()),
+            archived: entries().map(|it| it.collection.clone()).collect(),
+            missed_by: missed.map(|at| runs[*at].id.clone()),
+            damage: meant.and_then(|at| damage.get(&runs[*at].id).cloned()),
             freshness: Freshness {
-                collection,
-                cluster,
+                collection: (*name).to_owned(),
+                cluster: if names_server { choice.server } else { "" }.to_owned(),
+                is_fresh: missed.is_none()
+                    && last
+                        .as_ref()
+                        .is_some_and(|it| is_recent(it.entry.timestamp)),
                 last,
-                is_fresh,
             },
         }
     };
-    Ok(all.into_iter().map(judge).collect())
+    Ok(selected.iter().filter(is_expected).map(judge).collect())
 }
 
-/// The runs that will save nothing more unless they are resumed, newest first. A run without an end may still work on
-/// another machine, until the next one starts or it is too old.
-fn runs_that_are_over<'a>(
+/// The runs that will save nothing more unless they are resumed. A run without an end may still work on another
+/// machine, until the next one starts or it is too old.
+fn runs_that_are_over(
     session: &Session,
-    runs: &'a Runs,
+    choice: &Choice<'_>,
     is_recent: impl Fn(Timestamp) -> bool,
-) -> Vec<&'a RunRecord> {
-    let was_killed_here = |run: &RunRecord| {
-        let own = JobId::parse(&run.id).ok();
+) -> BTreeSet<usize> {
+    let was_killed_here = |id: &str| {
+        let own = JobId::parse(id).ok();
         let own = own.filter(|id| session.state.run_folder(id).exists());
         own.is_some_and(|id| matches!(session.state.is_run_locked(&id), Ok(false)))
     };
-    let (mut over, mut later) = (Vec::new(), BTreeSet::new());
-    for run in runs.whole() {
-        let is_last = later.insert((&run.cluster, &run.selector));
-        if run.end.is_some() || !is_last || !is_recent(run.started) || was_killed_here(run) {
-            over.push(run);
+    let (mut over, mut later) = (BTreeSet::new(), BTreeSet::new());
+    for (rank, run) in choice.runs().rev() {
+        let is_last = later.insert(&run.selector);
+        if run.end.is_some() || !is_last || !is_recent(run.started) || was_killed_here(&run.id) {
+            over.insert(rank);
         }
     }
     over
-}
-
-/// The good archives of the whole collection, oldest first, for each collection and cluster that has any archive.
-fn good_archives(archives: Vec<Archived>) -> BTreeMap<(String, String), Vec<Archived>> {
-    let mut all: BTreeMap<(String, String), Vec<Archived>> = BTreeMap::new();
-    for archived in archives {
-        let entry = &archived.entry;
-        let good = all
-            .entry((entry.collection.clone(), entry.cluster.clone()))
-            .or_default();
-        if entry.is_of_everything() && archived.status().is_good() {
-            good.push(archived);
-        }
-    }
-    // Archives of earlier versions do not name their cluster: any newer one is about the same collection.
-    let named: Vec<String> = all
-        .keys()
-        .filter(|(_, cluster)| !cluster.is_empty())
-        .map(|(collection, _)| collection.clone())
-        .collect();
-    all.retain(|(collection, cluster), _| !cluster.is_empty() || !named.contains(collection));
-    all
-}
-
-fn warn_if_vanished(session: &Session, runs: &Runs, last: &Entry) {
-    if let Some(run) = runs.vanished_before(last) {
-        let name = &last.collection;
-        session.warn(&format!(
-            "`{name}` was not on the server during {}",
-            describe(run)
-        ));
-    }
 }

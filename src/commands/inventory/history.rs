@@ -1,20 +1,15 @@
-//! The history of each group of archives: which of them may be the last copy of something, and so outlast retention.
-//!
-//! These are the archives from before a loss of objects, those of another source, and those whose age is unknown.
+//! The sources in each group of archives. Those of another source, and those whose age is unknown, may be the last copy
+//! of something, and so outlast retention.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::catalog::{Entry, Group, Loss, Sources, accepted_key, is_in_future, losses};
-use crate::commands::inventory::alias_tag::{alias_of, stored_name};
-use crate::commands::inventory::earlier::Shrinkage;
+use crate::catalog::{Entry, Group, Sources, accepted_key, is_in_future};
+use crate::commands::inventory::accept_command;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::protected::Reasons;
-use crate::commands::inventory::{open, quoted, quoted_path};
 use crate::commands::session::Session;
-use crate::error::Result;
 use crate::job::JobId;
 use crate::storage::Storage;
 
@@ -33,18 +28,6 @@ pub(super) struct GroupHistory<'a> {
     /// Those from the future.
     misdated: Vec<usize>,
     sources: Sources,
-}
-
-/// A loss, with the places that its numbers stand for.
-struct LossAmong {
-    loss: Loss,
-    places: Vec<usize>,
-}
-
-impl LossAmong {
-    fn before(&self) -> usize {
-        self.places[self.loss.before]
-    }
 }
 
 fn is_accepted(listing: &Listing, place: usize) -> bool {
@@ -89,52 +72,18 @@ impl<'a> GroupHistory<'a> {
 
     /// The lists of archives that can replace each other, each with the oldest one first.
     pub fn of_each_source(&self) -> Vec<Vec<usize>> {
-        if self.is_switched() {
-            return vec![self.dated.clone()];
-        }
-        self.sources.histories()
+        self.sources.histories(|at| self.by_alias(at))
     }
 
-    /// True if each source has another name. Then an alias has moved between them, perhaps back and forth.
     fn is_switched(&self) -> bool {
-        let ends = self.sources.ends();
-        let by_alias = ends
-            .iter()
-            .map(|at| self.entry(*at))
-            .filter(|it| alias_of(it).is_some());
-        ends.len() > 1 && BTreeSet::from_iter(by_alias.map(stored_name)).len() == ends.len()
+        self.sources.is_switched(|at| self.by_alias(at))
     }
 
-    /// The losses of one source that nobody has accepted.
-    fn losses_in(&self, mut places: Vec<usize>) -> Vec<LossAmong> {
-        places.retain(|at| self.is_good(*at) && self.entry(*at).contents == "full");
-        // An accepted archive can still be the one that shows an earlier loss.
-        let counts: Vec<u64> = places
-            .iter()
-            .map(|at| self.entry(*at).object_count)
-            .collect();
-        let open = losses(&counts)
-            .into_iter()
-            .filter(|it| !is_accepted(self.listing, places[it.before]));
-        open.map(|loss| LossAmong {
-            loss,
-            places: places.clone(),
-        })
-        .collect()
-    }
-
-    /// The first, the largest and the last loss of each source. A collection may be emptied every other day.
-    fn held_losses(&self) -> Vec<LossAmong> {
-        let held = |places: Vec<usize>| {
-            let mut all = self.losses_in(places);
-            let largest = all
-                .iter()
-                .max_by_key(|it| self.entry(it.before()).object_count);
-            let chosen = [all.first(), largest, all.last()].map(|it| it.map(LossAmong::before));
-            all.retain(|it| chosen.contains(&Some(it.before())));
-            all
-        };
-        self.of_each_source().into_iter().flat_map(held).collect()
+    /// The collection of an archive that was saved by an alias.
+    fn by_alias(&self, place: usize) -> Option<&'a str> {
+        let entry = self.entry(place);
+        let origin = entry.alias().and(self.listing.origins.get(&entry.file));
+        origin.map(|it| it.collection.as_str())
     }
 
     /// The last good archives of sources that may only seem to be replaced, because their next backup is still to come.
@@ -171,17 +120,7 @@ impl<'a> GroupHistory<'a> {
                 format!("{why}; to let it go, run `{}`", self.accept_command(at)),
             )
         };
-        let (losses, mut held) = (self.held_losses(), Reasons::new());
-        for it in &losses {
-            held.push(until_accepted(
-                it.before(),
-                "half of its objects or more were lost after it",
-            ));
-        }
-        for it in &losses {
-            let why = format!("it shows the loss since `{}`", self.entry(it.before()).file);
-            held.push((it.places[it.loss.proof], why));
-        }
+        let mut held = Reasons::new();
         for at in self
             .sources
             .proofs()
@@ -207,31 +146,11 @@ impl<'a> GroupHistory<'a> {
     }
 
     fn accept_command(&self, place: usize) -> String {
-        format!(
-            "elysiactl backups prune --from {} --accept-loss {}",
-            quoted_path(&self.storage.path("")),
-            quoted(&self.entry(place).file)
-        )
+        accept_command(self.storage, self.entry(place))
     }
 
-    /// The losses that hold an archive, each with the command that accepts it.
-    pub fn shrinkages(&self) -> Vec<(Shrinkage, String)> {
-        let describe = |it: LossAmong| {
-            let shrinkage = Shrinkage {
-                later: self.entry(it.places[it.loss.proof]).clone(),
-                earlier: self.entry(it.before()).clone(),
-            };
-            (shrinkage, self.accept_command(it.before()))
-        };
-        self.held_losses().into_iter().map(describe).collect()
-    }
-
-    pub fn warn_of_losses(&self, session: &Session) {
-        for (shrinkage, accept) in self.shrinkages() {
-            session.warn(&format!(
-                "{shrinkage}; that archive is kept until you run `{accept}`"
-            ));
-        }
+    pub fn has_any(&self, is_meant: impl Fn(&Entry) -> bool) -> bool {
+        self.dated.iter().any(|at| is_meant(self.entry(*at)))
     }
 
     pub fn warn_of_sources(&self, session: &Session) {
@@ -249,48 +168,13 @@ impl<'a> GroupHistory<'a> {
         }
     }
 
-    /// The archives that would be held in the place of this one.
-    fn substitutes(&self, place: usize) -> Vec<usize> {
-        let histories = self.of_each_source();
-        let Some(own) = histories.iter().find(|it| it.contains(&place)) else {
+    /// All archives of a source that exists beside another one, if this is its last archive.
+    pub fn ending_with(&self, file: &str) -> Vec<usize> {
+        let mut histories = self.of_each_source();
+        if histories.len() < 2 {
             return Vec::new();
-        };
-        if histories.len() > 1 && own.last() == Some(&place) {
-            return own.clone();
         }
-        let loss = self
-            .losses_in(own.clone())
-            .into_iter()
-            .find(|it| it.before() == place);
-        loss.map_or(Vec::new(), |it| {
-            it.places[it.loss.since..it.loss.after].to_vec()
-        })
+        histories.retain(|it| it.last().is_some_and(|at| self.entry(*at).file == file));
+        histories.concat()
     }
-}
-
-/// `backups prune --accept-loss`: leaves these archives to the policy of later prunes. Returns their names.
-pub(crate) fn accept_losses(
-    session: &Session,
-    from: &Path,
-    wanted: &[String],
-) -> Result<Vec<String>> {
-    let storage = open(from, &session.context().policy)?;
-    let mut listing = Listing::read(&storage)?;
-    listing.file_under_aliases(&[]);
-    let find = |wanted: &String| Ok(listing.find(session, wanted)?.entry.file.clone());
-    let files = wanted.iter().map(find).collect::<Result<Vec<String>>>()?;
-    if session.is_dry_run {
-        return Ok(files);
-    }
-    let now = Timestamp::now();
-    let groups = GroupHistory::all(&listing, &*storage, now);
-    let file = |at: usize| &listing.archives[at].entry.file;
-    for named in (0..listing.archives.len()).filter(|at| files.contains(file(*at))) {
-        let others = groups.iter().flat_map(|group| group.substitutes(named));
-        // The named one comes last, so that an interrupted command can be repeated.
-        for at in others.filter(|at| *at != named).chain([named]) {
-            storage.put(&accepted_key(file(at)), format!("{now}\n").as_bytes())?;
-        }
-    }
-    Ok(files)
 }

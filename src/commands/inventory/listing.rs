@@ -1,21 +1,20 @@
 //! Lists the archives at a destination.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use jiff::Timestamp;
 
 use crate::archive::{Archive, Outline, short_name};
-use crate::catalog::{self, DrillMark, Entry, Verification};
-use crate::commands::inventory::alias_tag::{alias_of, stored_name};
-use crate::commands::inventory::archived::{Archived, entry, split_name, stamp, stamp_of};
+use crate::catalog::{self, DrillMark, Entry, InactiveTenants, Links, Verification};
+use crate::commands::inventory::archived::{Archived, entry, inactive_tenants, links};
 use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, is_meant, matches_glob, selected_by};
+use crate::model::{CollectionName, is_meant, selected_by};
 use crate::storage::{Staging, Storage};
 
 /// The number of archives that are opened at the same time in a folder.
@@ -40,15 +39,17 @@ pub struct Listing {
     /// The differentials whose base is missing or damaged, each with a warning.
     orphans: Vec<String>,
     /// By the names of the archives that were opened.
-    origins: BTreeMap<String, Origin>,
-    /// The names of the archives whose start lies in the future.
-    pub(super) misdated: BTreeSet<String>,
+    pub(super) origins: BTreeMap<String, Origin>,
 }
 
 /// What the header of an archive says beyond its entry.
-struct Origin {
-    traits: Vec<String>,
-    finished: Option<Timestamp>,
+pub(super) struct Origin {
+    /// Its own collection, also after it was filed under an alias.
+    pub collection: String,
+    pub traits: Vec<String>,
+    pub finished: Option<Timestamp>,
+    pub inactive: InactiveTenants,
+    pub links: Option<Links>,
 }
 
 impl Origin {
@@ -56,6 +57,9 @@ impl Origin {
         Origin {
             traits: archive.header().options.incarnation.clone(),
             finished: archive.header().finished,
+            collection: archive.header().collection.to_string(),
+            inactive: inactive_tenants(archive),
+            links: links(archive),
         }
     }
 }
@@ -102,7 +106,7 @@ impl Listing {
         )
     }
 
-    fn among(
+    pub(super) fn among(
         storage: &Arc<dyn Storage>,
         names: BTreeMap<String, u64>,
         known: &[Entry],
@@ -149,13 +153,8 @@ impl Listing {
             match outcome {
                 Ok(None) => {}
                 Ok(Some((archived, outline, origin))) => {
-                    let Entry {
-                        file, timestamp, ..
-                    } = &archived.entry;
+                    let file = &archived.entry.file;
                     listing.origins.extend(origin.map(|it| (file.clone(), it)));
-                    if catalog::is_in_future(*timestamp, Timestamp::now()) {
-                        listing.misdated.insert(file.clone());
-                    }
                     if outline != Outline::default() {
                         listing
                             .outlines
@@ -196,10 +195,19 @@ impl Listing {
         self.origins.get(&entry.file).map_or(&[], |it| &it.traits)
     }
 
-    /// True if the backup ended before this time, so that it holds no later write.
-    pub(super) fn has_ended_before(&self, entry: &Entry, time: Timestamp) -> bool {
-        let finished = self.origins.get(&entry.file).and_then(|it| it.finished);
-        finished.unwrap_or(entry.timestamp) < time
+    /// The archives of `col backup ALIAS` form one group under the name of the alias, whichever collections it has led
+    /// to. Gives them the alias as their collection, unless the user's names and patterns mean only the collection itself.
+    /// Such entries must not be stored.
+    pub(super) fn file_under_aliases(&mut self, names: &[String]) {
+        let is_named = |name: &str| names.iter().any(|it| is_meant(it, name));
+        for entry in self.archives.iter_mut().map(|it| &mut it.entry) {
+            let alias = entry.alias();
+            if let Some(alias) = alias.filter(|it| is_named(it) || !is_named(&entry.collection)) {
+                entry.collection = alias.to_owned();
+            }
+        }
+        self.archives
+            .sort_by_cached_key(|it| (it.entry.collection.clone(), it.entry.timestamp));
     }
 
     /// A differential without a sound base lacks objects.
@@ -245,26 +253,8 @@ impl Listing {
         Err(Error::new(Kind::NotFound, message).with_hint(hint))
     }
 
-    /// Leaves out the collections that these names or patterns select.
-    pub(super) fn exclude(&mut self, patterns: &[String]) {
-        let is_kept = |name: &str| !patterns.iter().any(|pattern| is_meant(pattern, name));
-        self.archives.retain(|it| is_kept(&it.entry.collection));
-        self.unreadable
-            .retain(|(file, _)| split_name(file).is_none_or(|it| is_kept(it.0)));
-    }
-
-    /// Leaves out the archives that had not ended before this time.
-    pub(super) fn keep_before(&mut self, time: Timestamp) {
-        let mut archives = std::mem::take(&mut self.archives);
-        archives.retain(|it| self.has_ended_before(&it.entry, time));
-        self.archives = archives;
-        let limit = stamp(time);
-        self.unreadable
-            .retain(|(file, _)| split_name(file).is_none_or(|it| *it.1 < *limit));
-    }
-
     /// The collections that names or patterns select; all without any.
-    pub(super) fn choose(&self, patterns: &[String]) -> Result<BTreeSet<String>> {
+    fn choose(&self, patterns: &[String]) -> Result<BTreeSet<String>> {
         let all = self.archives.iter().map(|it| it.entry.collection.as_str());
         let all: BTreeSet<&str> = all.collect();
         let mut chosen = BTreeSet::new();
@@ -274,18 +264,8 @@ impl Listing {
                 // The server capitalises the first letter of a name.
                 found.extend(all.get(name.as_str()));
             }
-            if pattern.contains('/') {
-                let message = format!("`{pattern}` is not the name of a collection");
-                return Err(
-                    Error::new(Kind::Usage, message).with_hint("pass a destination with --from")
-                );
-            }
             if found.is_empty() {
-                return Err(Error::new(
-                    Kind::NotFound,
-                    format!("there is no archive of `{pattern}`"),
-                )
-                .with_hint("run `elysiactl backups ls` for a list of archives"));
+                return Err(no_archive_of(pattern));
             }
             chosen.extend(found.into_iter().map(str::to_owned));
         }
@@ -293,35 +273,6 @@ impl Listing {
             true => Ok(all.into_iter().map(str::to_owned).collect()),
             false => Ok(chosen),
         }
-    }
-
-    /// Refuses if the only archives of a selected collection are unreadable: it would be left out without an error.
-    pub(super) fn check_readable(&self, patterns: &[String]) -> Result<()> {
-        let known: BTreeSet<String> = self
-            .archives
-            .iter()
-            .map(|it| short_name(stored_name(&it.entry)))
-            .collect();
-        let is_selected = |name: &str| {
-            patterns.is_empty() || patterns.iter().any(|pattern| matches_glob(pattern, name))
-        };
-        let is_lost = |name: &&str| is_selected(name) && !known.contains(*name);
-        let mut lost = self.unreadable.iter().filter_map(|(file, error)| {
-            let name = split_name(file).map(|(name, _)| name);
-            Some((name.filter(is_lost)?, error))
-        });
-        let Some((name, error)) = lost.next_back() else {
-            return Ok(());
-        };
-        let message = format!("no archive of `{name}` can be read");
-        Err(match (error.kind(), error.hint()) {
-            // The store refuses an archive that may be intact.
-            (kind @ (Kind::SourceRefused | Kind::Unauthorised), Some(hint)) => {
-                Error::new(kind, format!("{message}: {error}")).with_hint(hint)
-            }
-            _ => Error::new(Kind::Difference, message)
-                .with_hint("back the collection up again, or name the other collections"),
-        })
     }
 
     /// Warns about files that look like archives and count for nothing.
@@ -337,70 +288,6 @@ impl Listing {
         if self.archives.is_empty() {
             session.warn(none_at(storage).message());
         }
-    }
-
-    /// The archive that a user names. Warns if a newer one was passed over.
-    pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
-        let mut entries: Vec<Entry> = self.archives.iter().map(|it| it.entry.clone()).collect();
-        if let Some(name) = wanted.strip_prefix("latest:") {
-            for entry in entries.iter_mut().filter(|it| alias_of(it) == Some(name)) {
-                name.clone_into(&mut entry.collection);
-            }
-        }
-        let good = self.archives.iter().filter(|it| it.status().is_good());
-        let good: BTreeSet<&str> = good.map(|it| it.entry.file.as_str()).collect();
-        let is_misdated = |entry: &Entry| self.misdated.contains(&entry.file);
-        let is_dated = |it: &&Entry| good.contains(it.file.as_str()) && !is_misdated(it);
-        // An archive from the future would be the last one until that time has come.
-        let is_good = |entry: &Entry| {
-            let mut dated = entries.iter().filter(is_dated);
-            good.contains(entry.file.as_str())
-                && !(is_misdated(entry) && dated.any(|it| it.group() == entry.group()))
-        };
-        let file = catalog::select(&entries, wanted, is_good)?.file.clone();
-        let chosen = self.archives.iter().find(|it| it.entry.file == file);
-        let chosen = chosen.ok_or_else(|| Error::new(Kind::NotFound, "the archive is missing"))?;
-        let is_newer = |it: &&Archived| {
-            it.entry.group() == chosen.entry.group() && it.entry.timestamp > chosen.entry.timestamp
-        };
-        if wanted.starts_with("latest")
-            && let Some(newer) = self.archives.iter().rfind(is_newer)
-        {
-            let why = match newer.status() {
-                status if status.is_good() => "dated in the future; a clock is wrong",
-                status => status.name(),
-            };
-            session.warn(&format!(
-                "`{file}` is used, because the newer `{}` is {why}",
-                newer.entry.file
-            ));
-        }
-        if wanted.starts_with("latest") && wanted != file {
-            self.check_newer_unreadable(session, &chosen.entry)?;
-        }
-        Ok(chosen)
-    }
-
-    /// Warns if a newer archive is damaged so that it cannot be opened. Refuses if it may be intact, and only this run cannot
-    /// read it.
-    fn check_newer_unreadable(&self, session: &Session, chosen: &Entry) -> Result<()> {
-        let (file, start) = (&chosen.file, stamp(chosen.timestamp));
-        let own = stamp_of(file, stored_name(chosen)).unwrap_or(&start);
-        let is_newer = |name: &str| stamp_of(name, stored_name(chosen)).is_some_and(|it| it > own);
-        for (name, error) in self.unreadable.iter().filter(|it| is_newer(&it.0)) {
-            if error.kind() != Kind::Difference {
-                let older = format!(
-                    "to use the older `{file}`, name its id {0}, or pass --use-archive {0} with --latest",
-                    chosen.id
-                );
-                let hints: Vec<&str> = error.hint().into_iter().chain([older.as_str()]).collect();
-                return Err(Error::new(error.kind(), error.message()).with_hint(hints.join("; ")));
-            }
-            session.warn(&format!(
-                "`{file}` is used, because the newer `{name}` is damaged"
-            ));
-        }
-        Ok(())
     }
 }
 
@@ -478,7 +365,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     listing.drills = DrillMark::among(&*storage, listing.names.keys().map(String::as_str))?;
     listing.warn_if_empty(session, &*storage);
     if !scope.collections.is_empty() {
-        listing.file_under_aliases(&[&scope.collections[..]]);
+        listing.file_under_aliases(&scope.collections);
     }
     listing.narrow(scope)?;
     Ok(listing)
@@ -489,44 +376,22 @@ pub(crate) fn list_drills(session: &Session, from: &Path) -> Result<Vec<DrillMar
     DrillMark::all(&*open(from, &session.context().policy)?)
 }
 
-/// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
-pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
-    let storage = open(from, &session.context().policy)?;
-    let listing = Listing::read(&storage)?;
-    listing.warn(session);
-    if listing.archives.is_empty() {
-        return Err(none_at(&*storage));
-    }
-    let find = |wanted: &String| Ok(storage.path(&listing.find(session, wanted)?.entry.file));
-    wanted.iter().map(find).collect()
-}
-
-/// The path of the archive at a destination with exactly this id or file name, or that `latest` means; `None` if there
-/// is none, because a collection may be meant.
-pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option<PathBuf>> {
-    let storage = open(from, &session.context().policy)?;
-    let listing = Listing::read(&storage)?;
-    let is_latest = word == "latest" || word.starts_with("latest:");
-    let is_named = |it: &Archived| it.entry.id == word || it.entry.file == word;
-    if !is_latest && !listing.archives.iter().any(is_named) {
-        return Ok(None);
-    }
-    let found = listing.find(session, word)?;
-    Ok(Some(storage.path(&found.entry.file)))
-}
-
-/// An archive as a user names it, and its path.
-pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
-    let storage = open(from, &session.context().policy)?;
-    let listing = Listing::read(&storage)?;
-    listing.warn(session);
-    let found = listing.find(session, wanted)?;
-    Ok((found.clone(), storage.path(&found.entry.file)))
-}
-
 /// The error for a destination without archives.
 pub(super) fn none_at(storage: &dyn Storage) -> Error {
     let path = storage.path("");
     let message = format!("there are no archives in `{}`", path.display());
     Error::new(Kind::NotFound, message).with_hint("check the destination that --from names")
+}
+
+/// The error for a name or a pattern that matches no archive.
+pub(super) fn no_archive_of(pattern: &str) -> Error {
+    if pattern.contains('/') {
+        let message = format!("`{pattern}` is not the name of a collection");
+        return Error::new(Kind::Usage, message).with_hint("pass a destination with --from");
+    }
+    Error::new(
+        Kind::NotFound,
+        format!("there is no archive of `{pattern}`"),
+    )
+    .with_hint("run `elysiactl backups ls` for a list of archives")
 }

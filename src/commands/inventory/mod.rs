@@ -3,15 +3,17 @@
 //! Every decision lists the destination and opens the header and the table of contents of each archive. Only `ls` uses
 //! the catalogue file instead.
 
-pub(super) mod alias_tag;
-mod aliases;
 mod archived;
+mod by_run;
 mod choice;
+mod chooser;
 mod details;
 mod earlier;
+mod everything;
 mod fresh;
 mod history;
 pub(super) mod listing;
+mod loss;
 pub(super) mod new_archives;
 mod overview;
 mod protected;
@@ -19,35 +21,46 @@ mod prune;
 pub(super) mod reading;
 pub(super) mod record;
 mod rekey;
+mod remarks;
+mod replacement;
 pub(super) mod runs;
+mod stock;
 
 use std::path::Path;
 use std::sync::Arc;
 
+use jiff::Timestamp;
+
+use crate::catalog::{Entry, RunRecord};
 use crate::error::{Error, Kind, Result};
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 
 pub use archived::{Archived, Status};
+pub(crate) use choice::choose_archives;
 pub use choice::latest_archives;
-pub(super) use choice::use_archive;
-pub(crate) use choice::{
-    ArchiveChoice, ChosenArchives, RestorePoint, SAME_COMMAND, choose_archives, minute,
-    replace_archives,
-};
+pub(crate) use chooser::{ArchiveChoice, ChosenArchives, RestorePoint};
 pub(crate) use details::{details_at, outline_at};
-pub(crate) use earlier::{Baseline, Shrinkage, warn_of_shrinkage};
-pub(super) use earlier::{next_older, warn_of_shrinkage_among};
-pub(crate) use fresh::{CheckedCollection, check_collections};
+pub(super) use earlier::{compare_with_previous, next_older};
+pub(super) use fresh::is_recent;
+pub(crate) use fresh::{CheckedCollection, CheckedScope, check_collections};
 pub use fresh::{Freshness, check_fresh};
-pub(crate) use history::accept_losses;
 pub(crate) use listing::list_drills;
-pub use listing::{Listing, find_archives, find_exactly, list_archives, show_archive};
+pub use listing::{Listing, list_archives};
+pub(crate) use loss::{Shrinkage, accept_losses, warn_of_losses_before};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
 pub(crate) use prune::{plan_removal, plan_retirement};
 pub(crate) use rekey::rekey;
+pub(crate) use replacement::replace_archives;
 pub(crate) use runs::{ListedRun, Remains, list_runs};
+pub use stock::{find_archives, find_exactly, show_archive};
+
+/// Stands in a hint for the command as it was typed. The command line fills it in.
+pub(crate) const SAME_COMMAND: &str = "elysiactl …";
+
+/// Stands at the end of another command for the flags that reach the same server.
+pub(crate) const SAME_SERVER: &str = " --url …";
 
 /// Which archives at a destination are meant.
 #[derive(Clone, Debug, Default)]
@@ -83,4 +96,28 @@ fn quoted_path(path: &Path) -> String {
         .ok()
         .filter(|_| !storage::is_remote(path));
     quoted(&absolute.as_deref().unwrap_or(path).to_string_lossy())
+}
+
+/// The flag that names this archive, for a printed command that may run in any folder.
+pub(super) fn use_archive(path: &Path) -> String {
+    format!(" --use-archive {}", quoted_path(path))
+}
+
+/// The command that accepts the loss of what only this archive holds.
+pub(super) fn accept_command(storage: &dyn Storage, entry: &Entry) -> String {
+    format!(
+        "elysiactl backups prune --from {} --accept-loss {}",
+        quoted_path(&storage.path("")),
+        quoted(&entry.file)
+    )
+}
+
+/// Such as "run 7f3c9a01 of 2026-02-01 02:30".
+pub(super) fn describe(run: &RunRecord) -> String {
+    format!("run {} of {}", run.id, minute(run.started))
+}
+
+/// The time without seconds, such as 2026-02-01 10:30.
+pub(crate) fn minute(time: Timestamp) -> String {
+    time.strftime("%Y-%m-%d %H:%M").to_string()
 }

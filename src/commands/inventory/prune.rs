@@ -12,9 +12,11 @@ use crate::commands::inventory::archived::{Archived, Status};
 use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::{Listing, in_parallel};
 use crate::commands::inventory::runs::prune_runs;
+use crate::commands::inventory::stock::Stock;
 use crate::commands::inventory::{Scope, open, protected};
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::event::Event;
 use crate::storage::{Storage, is_locked, old_revisions};
 
 /// What `backups prune` was asked for.
@@ -101,29 +103,53 @@ pub(crate) fn plan_removal(
     wanted: &str,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    let storage = open(&request.from, &session.context().policy)?;
-    let mut listing = Listing::read(&storage)?;
-    listing.warn(session);
-    listing.file_under_aliases(&[]);
-    if listing.unreadable.iter().any(|(file, _)| file == wanted) {
+    let stock = Stock::read(session, &request.from)?;
+    stock.listing.warn(session);
+    if stock
+        .listing
+        .unreadable
+        .iter()
+        .any(|(file, _)| file == wanted)
+    {
         let message = format!(
             "archive `{wanted}` cannot be opened, so it may hold the last copy of something"
         );
         let hint = format!(
             "if nothing of it is needed, delete `{}` by hand",
-            storage.path(wanted).display()
+            stock.storage.path(wanted).display()
         );
         return Err(Error::new(Kind::Usage, message)
             .with_kept("nothing was deleted")
             .with_hint(hint));
     }
-    let named = listing.find(session, wanted)?.clone();
+    let (file, needed) = (
+        stock.find(session, wanted)?.entry.file.clone(),
+        stock.needed(),
+    );
+    let Stock {
+        storage,
+        mut listing,
+        ..
+    } = stock;
+    listing.file_under_aliases(&[]);
+    let named = listing
+        .archives
+        .iter()
+        .find(|it| it.entry.file == file)
+        .cloned();
+    let named = named.ok_or_else(|| Error::new(Kind::NotFound, "the archive is missing"))?;
     listing
         .archives
         .retain(|it| it.entry.group() == named.entry.group());
     let is_replaced =
         !named.status().is_good() && listing.archives.iter().any(|it| it.status().is_good());
-    let mut fates = by_policy(session, &*storage, Some(&request.policy), &listing, now);
+    let mut fates = by_policy(
+        session,
+        &*storage,
+        Some(&request.policy),
+        (&listing, &needed),
+        now,
+    );
     for (archived, fate) in listing.archives.iter().zip(&mut fates) {
         if *archived != named {
             *fate = Fate::Kept(Vec::new());
@@ -159,11 +185,24 @@ fn plan(
     policy: Option<&Policy>,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    let storage = open(&request.from, &session.context().policy)?;
-    let mut listing = Listing::read(&storage)?;
+    let stock = Stock::read(session, &request.from)?;
+    let needed = stock.needed();
+    if let Some(others) = request
+        .scope
+        .cluster
+        .as_ref()
+        .and_then(|own| stock.describe_others(own))
+    {
+        session.reporter.event(&Event::Note(&others));
+    }
+    let Stock {
+        storage,
+        mut listing,
+        ..
+    } = stock;
     listing.warn(session);
     listing.warn_if_empty(session, &*storage);
-    listing.file_under_aliases(&[&request.scope.collections[..]]);
+    listing.file_under_aliases(&request.scope.collections);
     listing.narrow(&request.scope)?;
     if !request.groups_of.is_empty() {
         let is_named = |it: &&Archived| request.groups_of.contains(&it.entry.file);
@@ -189,7 +228,7 @@ fn plan(
             session.warn(&format!("--keep-tag `{tag}` matches no archive"));
         }
     }
-    let fates = by_policy(session, &*storage, policy, &listing, now);
+    let fates = by_policy(session, &*storage, policy, (&listing, &needed), now);
     let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
@@ -200,12 +239,12 @@ fn plan(
     })
 }
 
-/// The fate of each archive by the policy and by the history of its group.
+/// The fate of each archive by the policy and by the history of its group. `needed` has those that a restore needs.
 fn by_policy(
     session: &Session,
     storage: &dyn Storage,
     policy: Option<&Policy>,
-    listing: &Listing,
+    (listing, needed): (&Listing, &BTreeMap<String, String>),
     now: Timestamp,
 ) -> Vec<Fate> {
     let unjudged = |it: &Archived| {
@@ -217,6 +256,14 @@ fn by_policy(
     };
     let mut fates: Vec<Fate> = listing.archives.iter().map(unjudged).collect();
     if let Some(policy) = policy {
+        for (archived, fate) in listing.archives.iter().zip(&mut fates) {
+            if let Some(why) = needed
+                .get(&archived.entry.file)
+                .filter(|_| *fate == Fate::Deleted)
+            {
+                *fate = Fate::Needed(why.clone());
+            }
+        }
         for group in GroupHistory::all(listing, storage, now) {
             group.warn_of_sources(session);
             let mut held = group.held(session);

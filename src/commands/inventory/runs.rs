@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::archive::Archive;
-use crate::catalog::{self, Entry, RunFiles, RunMember, RunRecord};
-use crate::commands::inventory::archived::{Archived, entry};
+use crate::catalog::{
+    self, Absence, Condition, Entry, Holding, Holdings, RunFiles, RunMember, RunRecord, current,
+};
+use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::{Listing, in_parallel, list_archives};
 use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
@@ -46,53 +48,21 @@ impl Runs {
         all.sort_by_key(RunRecord::order);
         Ok(Runs(all))
     }
-
-    /// The runs of whole collections, newest first.
-    pub fn whole(&self) -> impl Iterator<Item = &RunRecord> {
-        self.0.iter().rev().filter(|run| !run.is_partial)
-    }
-
-    /// True if the archive was made before the run, and not for it.
-    pub fn is_before(&self, entry: &Entry, run: &RunRecord) -> bool {
-        // An archive has its start in whole seconds.
-        let is_earlier = entry.timestamp.as_second() < run.started.as_second();
-        let mut earlier = self.0.iter().take_while(|it| it.id != run.id);
-        !run.has(entry) && (is_earlier || earlier.any(|it| it.has(entry)))
-    }
-
-    /// The last ended run that would have saved this collection, if the collection was not on the server then.
-    pub fn vanished_before(&self, entry: &Entry) -> Option<&RunRecord> {
-        let name = &entry.collection;
-        let last = self.whole().find(|run| {
-            let is_about_it = run.member(name).is_some() || run.selector.selects(name);
-            run.end.is_some() && run.cluster == entry.cluster && is_about_it
-        })?;
-        (last.member(name).is_none() && self.is_before(entry, last)).then_some(last)
-    }
 }
 
-/// The runs whose place no later one has taken, in the order of `newest_first`. An ended run takes the place of earlier
-/// ones of its cluster with the same selection, and of those that have no other `is_wanted` collection.
-pub(super) fn current<'a>(
-    newest_first: impl Iterator<Item = &'a RunRecord>,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Vec<&'a RunRecord> {
-    let (mut found, mut ended) = (Vec::<&RunRecord>::new(), BTreeSet::new());
-    for run in newest_first {
-        let covers = |later: &&RunRecord| {
-            let existing = run.collections.iter().filter(|it| it.existed());
-            let mut wanted = existing.filter(|it| is_wanted(&it.name));
-            later.end.is_some()
-                && later.cluster == run.cluster
-                && wanted.all(|it| later.member(&it.name).is_some())
-        };
-        let group = (&run.cluster, &run.selector);
-        if !ended.contains(&group) && !found.iter().any(covers) {
-            found.push(run);
-        }
-        ended.extend(run.end.map(|_| group));
+/// Gives archives of which only the names are known the server of the run that has made them.
+pub(super) fn attributed(mut archives: Vec<Holding>, runs: &[RunRecord]) -> Vec<Holding> {
+    let mut servers = BTreeMap::new();
+    for run in runs.iter().filter(|_| !archives.is_empty()) {
+        let saved = run.collections.iter().flat_map(|it| &it.archive);
+        servers.extend(saved.map(|it| (&it.file, &run.cluster)));
     }
-    found
+    for Holding { entry, .. } in &mut archives {
+        if let Some(server) = servers.get(&entry.file) {
+            entry.cluster.clone_from(server);
+        }
+    }
+    archives
 }
 
 /// Checks the roles and users that were stored with this archive.
@@ -100,13 +70,13 @@ pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
     if !archive.is_ours() {
         return Ok(());
     }
-    let (storage, entry) = (&**archive.place().0, entry(archive));
+    let storage = &**archive.place().0;
     // An archive can be used alone, by somebody who may read nothing beside it.
     let all = RunFiles::all(storage).unwrap_or_default();
     let all: Vec<&RunFiles> = all.iter().filter(|it| it.may_have_attachments()).collect();
     let runs = in_parallel(storage, &all, |files| files.read(storage, |_| ()));
     let mut runs = runs.into_iter().filter_map(|(_, run)| run.ok().flatten());
-    let own = runs.find(|run| run.has(&entry));
+    let own = runs.find(|run| run.has(archive.hash()));
     own.map_or(Ok(()), |run| run.check_attachments(storage))
 }
 
@@ -229,11 +199,11 @@ pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result
 }
 
 /// Deletes the records of runs of which no archive is left. That of a run which has saved nothing stays while it is the
-/// last word about its collections, and for some days.
+/// last word about its collections, and for some days. So does the run that shows when a collection was deleted.
 pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()> {
     // In this order: an archive is there before a record names it.
-    let runs = Runs::read(session, storage, None)?;
-    let Some(newest) = runs.0.last() else {
+    let Runs(runs) = Runs::read(session, storage, None)?;
+    let Some(newest) = runs.last().map(|run| run.started) else {
         return Ok(());
     };
     let names = storage.list("")?;
@@ -241,16 +211,31 @@ pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()>
     for deleted in catalog::leftovers(names.iter().copied()) {
         names.remove(deleted.as_str());
     }
-    let current = current(runs.whole(), |_| true);
+    let shown = names.iter().filter(|it| !it.starts_with('.'));
+    let by_name =
+        shown.filter_map(|name| Some(Holding::new(Entry::of_name(name)?, Condition::Unreadable)));
+    let holdings = Holdings::new(attributed(by_name.collect(), &runs), runs, Timestamp::now());
+    let (runs, mut witnesses) = (&holdings.runs, BTreeSet::new());
+    for choice in catalog::choose_each(&holdings) {
+        for chosen in choice.collections.values() {
+            if let Some(Absence::Deleted { run, .. }) = chosen.absence {
+                witnesses.insert(&runs[run].id);
+            }
+        }
+    }
+    let current = current(runs.iter().rev().filter(|run| !run.is_partial), |_| true);
     let is_needed = |run: &RunRecord| {
+        if witnesses.contains(&run.id) {
+            return true;
+        }
         let archives = || run.collections.iter().filter_map(|it| it.archive.as_ref());
         if run.end.is_some() && archives().next().is_some() {
             return archives().any(|it| names.contains(it.file.as_str()));
         }
         current.iter().any(|it| it.id == run.id)
-            || newest.started.duration_since(run.started) < FAILURES_KEPT
+            || newest.duration_since(run.started) < FAILURES_KEPT
     };
-    let forgotten = runs.0.iter().filter(|run| !is_needed(run));
+    let forgotten = runs.iter().filter(|run| !is_needed(run));
     let ids: Vec<&str> = forgotten.map(|run| run.id.as_str()).collect();
     if ids.is_empty() {
         return Ok(());

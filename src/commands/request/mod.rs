@@ -36,6 +36,7 @@ pub use copy::{BlockWrites, CopyOptions};
 pub(crate) use drill::{DrillOptions, DrillSettings};
 pub use limits::Limits;
 pub(crate) use partition::{Partition, Task};
+pub(crate) use restore::Everything;
 pub use restore::{RestoreOptions, Retry};
 
 const VERSION: u32 = 1;
@@ -181,7 +182,7 @@ impl Work {
                 let merges = |it: &&RestoreOptions| {
                     it.retry
                         .as_ref()
-                        .map_or(it.merge || it.replace, |it| it.is_merge)
+                        .map_or(it.merge && !it.fills || it.replace, |it| it.is_merge)
                 };
                 let name = |it: &RestoreOptions| {
                     let archived = it

@@ -63,6 +63,15 @@ pub struct RestoreOptions {
     /// What its columns are.
     #[serde(default)]
     pub(crate) columns: ColumnOptions,
+    /// The archived aliases that belong to another collection by now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) moved_aliases: Vec<String>,
+    /// Set for `col restore --all`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) everything: Option<Everything>,
+    /// True if the merge goes into a collection that was found empty, so that nobody has to confirm it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) fills: bool,
     /// Send only these rejected objects of an earlier job.
     #[serde(skip)]
     pub(crate) retry: Option<Retry>,
@@ -71,7 +80,22 @@ pub struct RestoreOptions {
     pub(crate) opened: Option<Archive>,
 }
 
+/// What `col restore --all` was asked for. Its archives may be others when the same command runs again.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Everything {
+    /// The destination, and the label of the server if one is given.
+    pub source: String,
+    /// The values of `--at` and `--exclude`.
+    pub selection: String,
+}
+
 impl RestoreOptions {
+    /// Adds the objects to a collection that exists, and overwrites none.
+    pub(crate) fn fill(&mut self) {
+        (self.fills, self.merge, self.force_schema) = (true, true, true);
+        self.on_conflict = ConflictPolicy::Skip;
+    }
+
     /// Everything in the archive, into a new collection with the archived name.
     pub fn new(archive: impl Into<PathBuf>) -> Self {
         RestoreOptions {
@@ -95,6 +119,9 @@ impl RestoreOptions {
             reshape: Reshape::default(),
             reading: Reading::default(),
             columns: ColumnOptions::default(),
+            moved_aliases: Vec::new(),
+            everything: None,
+            fills: false,
             retry: None,
             opened: None,
         }

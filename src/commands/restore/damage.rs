@@ -23,7 +23,7 @@ use crate::journal::{JobFolder, State, StateDir};
 const SEPARATOR: &str = ", ";
 
 /// True if the check of this collection's archive has failed, so that nothing of it was written.
-fn is_damaged(job: &State, member: Member) -> bool {
+pub(super) fn is_damaged(job: &State, member: Member) -> bool {
     matches!(DAMAGED.of_member(member).of(job), Ok(Some(true)))
 }
 
@@ -118,8 +118,9 @@ impl RestoreOperation<'_> {
                 continue;
             }
             let folder = session.state.open_job(&job.job)?;
+            let is_own = job.spec.identity.is_about_the_same(wanted);
             if replaces_only_damaged(&folder.state()?, wanted)
-                && session.unfinished(wanted)?.is_none()
+                && (is_own || session.unfinished(wanted)?.is_none())
             {
                 let archives: Vec<&Path> = self
                     .requests

@@ -19,6 +19,18 @@ pub(super) async fn recognise(
     earlier: &Earlier,
 ) -> Result<Fate> {
     let request = &planned.request;
+    // It is still as it was found, and whatever it holds by now is kept.
+    if request.fills
+        && earlier
+            .folder
+            .open_store()?
+            .job
+            .tally_of(planned.member)
+            .batches
+            == 0
+    {
+        return Ok(Fate::Continues);
+    }
     let tally = |job: &Job| match request.merge {
         // The earlier job has written to the collection, so it must be recognised.
         true if request.retry.is_some() => Tally {

@@ -8,6 +8,7 @@ mod dangling;
 pub(super) mod drill;
 mod dry_run;
 mod earlier;
+pub(crate) mod everything;
 mod facts;
 mod group;
 mod member;
@@ -76,10 +77,10 @@ impl RestoreOptions {
         self.name.clone().unwrap_or_else(archived)
     }
 
-    /// The archived aliases without that of `--switch-alias`.
+    /// The archived aliases that are created.
     fn other_aliases(&self, archive: &Archive) -> Vec<String> {
         let all = archive.aliases().iter();
-        all.filter(|it| Some(*it) != self.switch_alias.as_ref())
+        all.filter(|it| Some(*it) != self.switch_alias.as_ref() && !self.moved_aliases.contains(it))
             .cloned()
             .collect()
     }
@@ -185,6 +186,12 @@ impl ArchivePlan {
         self.request.rules(&self.archive)
     }
 
+    /// The label or the address of the server that the archive comes from, unless that is the address of the target.
+    fn other_source(&self) -> Option<&str> {
+        let source = self.archive.header().options.cluster.as_str();
+        Some(source).filter(|it| !["", self.client.address()].contains(it))
+    }
+
     /// Refuses if the server or the key does not allow this restore, or if the user has not confirmed its cost.
     async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
         let (request, client, name) = (&self.request, &self.client, &self.name);
@@ -197,6 +204,15 @@ impl ArchivePlan {
             .chain(self.cautions.iter().map(|it| it.text.clone()))
         {
             session.warn(&warning);
+        }
+        // A label may well be that of the target.
+        if let Some(source) = self
+            .other_source()
+            .filter(|it| request.replace && it.contains("://"))
+        {
+            session.warn(&format!(
+                "`{name}` is made equal to an archive of another server, {source}"
+            ));
         }
         if !matches!(self.there, Collection::Found(_)) {
             check_modules(session, client, &self.fitted.definition, Wording::RESTORE).await?;
@@ -485,8 +501,14 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn repeat(&self, group: &Vec<ArchivePlan>, finished: &State) -> Result<Option<Outcome>> {
-        // Rejects may be sent any number of times, and a collection may need the same archive again.
-        if self.is_retry() || self.requests.iter().any(|it| it.replace) {
+        // Rejects may be sent any number of times, and a collection may need the same archive again. A restore of
+        // everything has left out what is done.
+        if self.is_retry()
+            || self
+                .requests
+                .iter()
+                .any(|it| it.replace || it.everything.is_some())
+        {
             return Ok(None);
         }
         already_done::answer_again(self.session, &self.client, group, finished).await

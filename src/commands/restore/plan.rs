@@ -45,6 +45,9 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
             header.collection, header.weaviate_version
         ),
     );
+    if let Some(source) = planned.other_source() {
+        plan.field("backed up from", source);
+    }
     plan.field("type", header.contents.name());
     for column in archive.columns().into_iter().flat_map(|it| &it.lines) {
         plan.words("column", column);

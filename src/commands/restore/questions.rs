@@ -19,7 +19,10 @@ pub(in crate::commands) async fn merge_questions(
     earlier: Option<&Earlier>,
 ) -> Result<Vec<Question>> {
     let mut questions = Vec::new();
-    for planned in group.iter().filter(|planned| planned.request.merge) {
+    for planned in group
+        .iter()
+        .filter(|it| it.request.merge && !it.request.fills)
+    {
         let existing = planned.existing(session);
         if planned.survey.is_some()
             || !existing.is_confirmed(earlier).await? && existing.has_data().await?

@@ -4,10 +4,10 @@ use crate::archive::{Archive, ColumnOptions, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
 use crate::commands::receiver::Wanted;
-use crate::commands::request::{RestoreOptions, Retry};
+use crate::commands::request::{Everything, RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_tenants;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, JobKind};
+use crate::job::{ConflictPolicy, Identity, JobKind};
 use crate::journal::State;
 use crate::model::CollectionName;
 use crate::weaviate::Collection;
@@ -64,6 +64,16 @@ impl Part {
     }
 }
 
+impl Everything {
+    pub(super) fn settings(&self) -> [(String, String); 2] {
+        [
+            (Identity::EVERYTHING, &self.source),
+            ("selection", &self.selection),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.clone()))
+    }
+}
+
 /// What a later run of the job must match.
 pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Identity> {
     let [request, ..] = requests else {
@@ -110,13 +120,25 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     }
     settings.extend(request.retry.iter().map(Retry::setting));
     let retry = request.retry.as_ref();
+    settings.extend(
+        request
+            .everything
+            .iter()
+            .filter(|_| retry.is_none())
+            .flat_map(Everything::settings),
+    );
+    // Whether a collection is filled or created is no wish of the user.
+    let (merge, conflict) = match request.fills {
+        true => (false, ConflictPolicy::default()),
+        false => (request.merge, request.on_conflict),
+    };
     Ok(request.subset.identify(Identity {
         settings,
         tenants: request.tenants.clone(),
         with_vectors: !request.skip_vectors,
         with_data: !request.skip_data,
-        merge: retry.map_or(request.merge, |retry| retry.is_merge),
-        conflict: request.on_conflict,
+        merge: retry.map_or(merge, |retry| retry.is_merge),
+        conflict,
         archive_hash: hashes.join(", "),
         collections: archived.map(CollectionName::to_string).collect(),
         ..Identity::of(JobKind::Restore, &sources.join(", "), &names.join(", "))

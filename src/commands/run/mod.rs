@@ -7,6 +7,7 @@ mod outcomes;
 pub(super) mod recorded;
 mod recorder;
 pub(super) mod released_jobs;
+pub(super) mod released_runs;
 mod retention;
 mod state;
 mod task;
@@ -23,8 +24,8 @@ use super::backup::{self, Follow};
 use super::check::repair;
 use super::driver::Driver;
 use super::driver::checkpoint;
+use super::inventory::compare_with_previous;
 use super::inventory::new_archives::NewArchives;
-use super::inventory::{Baseline, warn_of_shrinkage_among};
 use super::request::{BackupOptions, Request, Work};
 use super::session::question::Confirm;
 use super::session::server::{Server, Servers};
@@ -80,7 +81,7 @@ impl Caller {
             };
             let mut outcomes = Outcomes::default();
             for left_out in &request.left_out {
-                outcomes.add(&*session.reporter, &left_out.subject, Err(left_out.error()));
+                outcomes.leave_out(&*session.reporter, left_out);
             }
             let ran = async {
                 if session.state.checkpoint().is_some() {
@@ -273,12 +274,7 @@ impl Caller {
         }
         if matches!(request.work, Work::Backup(_)) && !is_resumable(outcomes.exit_code()) {
             let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
-            warn_of_shrinkage_among(
-                session,
-                &archives.collect::<Vec<_>>(),
-                Baseline::Previous,
-                new,
-            );
+            compare_with_previous(session, &archives.collect::<Vec<_>>(), new);
         }
         let marked = run
             .as_ref()

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::inventory::{PrunePlan, PrunedArchives};
+use crate::commands::request::LeftOut;
 use crate::commands::restore::drill::DrillResult;
 use crate::commands::session::Outcome;
 use crate::count::some_of;
@@ -15,6 +16,7 @@ use crate::event::{Event, Reporter};
 pub struct Outcomes {
     finished: Vec<(String, Outcome)>,
     failures: Vec<(String, Kind)>,
+    left_out: BTreeSet<String>,
     /// The collections that a pattern has matched and that were deleted during the run.
     pub(super) vanished: Vec<String>,
     /// The last error, with its subject.
@@ -70,10 +72,20 @@ impl Outcomes {
             Err(error) => {
                 self.failures.push((subject.to_owned(), error.kind()));
                 if let Some((failed, earlier)) = self.error.replace((subject.to_owned(), error)) {
-                    reporter.event(&Event::Warning(&format!("`{failed}` failed: {earlier}")));
+                    let hint = earlier.hint().filter(|_| self.left_out.contains(&failed));
+                    let hint = hint.map(|it| format!("; {it}")).unwrap_or_default();
+                    reporter.event(&Event::Warning(&format!(
+                        "`{failed}` failed: {earlier}{hint}"
+                    )));
                 }
             }
         }
+    }
+
+    /// Adds a part that has failed before the job. No resume brings it back, so its hint is always shown.
+    pub(super) fn leave_out(&mut self, reporter: &dyn Reporter, part: &LeftOut) {
+        self.left_out.insert(part.subject.clone());
+        self.add(reporter, &part.subject, Err(part.error()));
     }
 
     /// What the last error says is kept holds for its collection alone; adds the others.

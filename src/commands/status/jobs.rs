@@ -9,7 +9,7 @@ use crate::commands::inventory::quoted;
 use crate::commands::run::jobs::run_of;
 use crate::commands::run::{RunState, RunStatus};
 use crate::error::Result;
-use crate::job::JobId;
+use crate::job::{JobId, JobKind};
 use crate::journal::{Obligation, State, StateDir};
 
 #[derive(Default)]
@@ -17,6 +17,8 @@ pub(super) struct LocalState {
     pub findings: Vec<Finding>,
     /// The collections whose writes a job has blocked.
     pub blocked: BTreeSet<String>,
+    /// The collections that an unfinished restore or copy fills.
+    pub written: BTreeSet<String>,
 }
 
 impl LocalState {
@@ -53,6 +55,12 @@ impl LocalState {
                 }
                 _ => continue,
             };
+            let identity = &job.spec.identity;
+            let fills =
+                matches!(identity.kind, JobKind::Restore | JobKind::Copy) && !identity.is_repair();
+            if fills && !job.is_done && job.address.as_deref() == Some(address) {
+                self.written.extend(identity.targets().map(str::to_owned));
+            }
             let run = run_of(job).and_then(|id| reported.get(&id).copied());
             if !job.is_done && run.is_none() {
                 self.add_unfinished(

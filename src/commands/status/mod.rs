@@ -4,20 +4,30 @@
 
 mod archives;
 mod finding;
+mod gaps;
 mod jobs;
+mod losses;
+mod past;
+mod scene;
 mod server;
 mod trial;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::commands::inventory::Overview;
+use jiff::Timestamp;
+
+use crate::catalog::{self, Holdings};
+use crate::commands::backup::check_destination_is_there;
+use crate::commands::inventory::{Overview, is_recent};
 use crate::commands::session::{Session, apart};
 use crate::error::Result;
 use crate::model::Selector;
 use crate::weaviate::{Client, Connection, Role};
 pub(crate) use finding::Finding;
 use jobs::LocalState;
+use past::Past;
+use scene::Scene;
 use server::ServerState;
 pub(crate) use trial::Trial;
 
@@ -27,11 +37,21 @@ pub(crate) struct StatusRequest {
     pub from: PathBuf,
     /// The label of the cluster in the archives, if it is not its address.
     pub label: Option<String>,
+    /// True if `from` is the destination of the profile.
+    pub is_of_profile: bool,
     pub selector: Selector,
+    /// True if the user asks only about the selected collections. A profile's list leaves the others in a restore.
+    pub is_narrowed: bool,
     pub max_age: Duration,
     pub max_drill_age: Option<Duration>,
     pub max_lag: Duration,
     pub words: RemedyWords,
+}
+
+impl StatusRequest {
+    fn is_recent(&self, start: Timestamp) -> bool {
+        is_recent(start, self.max_age, Timestamp::now())
+    }
 }
 
 /// The words that printed commands need. Each text is empty or starts with a blank.
@@ -45,9 +65,11 @@ pub(crate) struct RemedyWords {
     pub label: String,
     /// What a verified backup of all selected collections needs besides these.
     pub backup: String,
+    /// The same for collections that the command names.
+    pub output: String,
 }
 
-/// All findings, problems first.
+/// All findings. Problems come first, and causes before their symptoms.
 pub(crate) async fn find_status(
     session: &Session,
     connection: &Connection,
@@ -59,31 +81,24 @@ pub(crate) async fn find_status(
         .as_deref()
         .unwrap_or(client.address())
         .to_owned();
-    let (own, asked) = (session.clone(), request.clone());
+    let (own, asked, label) = (session.clone(), request.clone(), cluster.clone());
     let (mut server, overview) = tokio::join!(
         ServerState::read(session, &client),
-        apart(move || Overview::read(&own, &asked.from, &cluster, &asked.selector, asked.max_age)),
+        apart(move || Overview::read(&own, &asked.from, &label, &asked.selector, asked.max_age)),
     );
     let mut all = vec![server::describe(&client, &server, &request.words)];
-    match &overview {
-        Ok(overview) => {
-            if let Ok(server) = &mut server {
-                let archived = overview
-                    .collections
-                    .iter()
-                    .map(|it| it.freshness.collection.as_str());
-                server
-                    .add_aliases(&client, archived.clone().collect())
-                    .await;
-                server.add_counts(&client, archived.collect()).await;
-            }
-            all.extend(archives::judge(request, overview, server.as_ref().ok()));
+    let overview = overview.and_then(|found| {
+        if request.is_of_profile {
+            check_destination_is_there(&session.state, &request.from, &request.words.profile)?;
         }
-        Err(error) => all.push(Finding::failure(
+        Ok(found)
+    });
+    if let Err(error) = &overview {
+        all.push(Finding::failure(
             "destination",
             error,
             "check --from and the access to it",
-        )),
+        ));
     }
     let unreadable =
         |topic, error| Finding::failure(topic, &error, "check --state-dir and the access to it");
@@ -91,13 +106,40 @@ pub(crate) async fn find_status(
     if let Err(error) = local.read_jobs(&session.state, client.address()) {
         all.push(unreadable("jobs", error));
     }
+    all.append(&mut local.findings);
+    if let Ok(server) = &server {
+        all.extend(server.judge_shards(&client, &local.blocked));
+    }
+    if let Ok(overview) = &overview {
+        let nothing = Holdings::new(Vec::new(), Vec::new(), Timestamp::now());
+        let holdings = overview.as_ref().map_or(&nothing, |it| &it.stock.holdings);
+        let choice = catalog::choose(holdings, &cluster);
+        if let Ok(server) = &mut server {
+            let selected = choice.selected(&request.selector).into_iter();
+            let archived =
+                selected.filter_map(|(name, it)| Some((name, holdings.entry(it.newest?))));
+            let archived = Vec::from_iter(archived);
+            let names = archived
+                .iter()
+                .map(|it| it.0)
+                .chain(request.selector.names.iter().map(String::as_str));
+            server.add_aliases(&client, names.collect()).await;
+            server.add_counts(&client, &request.from, archived).await;
+        }
+        let scene = Scene {
+            request,
+            overview: overview.as_ref(),
+            choice: &choice,
+            server: server.as_ref().ok(),
+            unfinished: &local.written,
+            past: &Past::read(&session.state, client.address()),
+        };
+        all.extend(scene.judge());
+    }
     if let Err(error) = local.read_standbys(&session.state, client.address(), request) {
         all.push(unreadable("standbys", error));
     }
     all.extend(local.findings);
-    if let Ok(server) = &server {
-        all.extend(server.judge_shards(&client, &local.blocked));
-    }
     session.stop.check()?;
     all.sort_by_key(|it| !it.is_problem);
     Ok(all)

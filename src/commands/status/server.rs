@@ -1,20 +1,23 @@
 //! What `status` asks the server.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
 
 use super::RemedyWords;
 use super::finding::{Finding, few};
+use crate::archive::Archive;
+use crate::catalog::{Entry, is_loss};
 use crate::commands::inventory::quoted;
 use crate::commands::live::read_only::{self, ReadOnlyShards};
 use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::drill::is_scratch;
-use crate::commands::session::Session;
+use crate::commands::session::{Session, apart};
 use crate::count::counted;
 use crate::error::{Kind, Result};
 use crate::model::{CollectionName, Definition, Tenant};
-use crate::weaviate::Client;
+use crate::weaviate::{Client, TenantStatus};
 
 /// The number of shards that one printed command sets ready.
 const MOST_SHARDS: usize = 20;
@@ -22,12 +25,15 @@ const MOST_SHARDS: usize = 20;
 /// The number of collections that are counted at the same time.
 const AT_ONCE: usize = 8;
 
+/// The number of tenants after which the count may already be enough.
+const TENANTS_AT_ONCE: usize = 500;
+
 pub(super) struct ServerState {
     version: String,
     pub collections: BTreeSet<String>,
-    /// The aliases that have archives, each with its collection.
+    /// The aliases, each with its collection.
     pub aliases: BTreeMap<String, String>,
-    /// The objects of archived collections and aliases; `None` if they are in tenants, which may be inactive.
+    /// The objects of archived collections and aliases; `None` if there are enough, or if inactive tenants hide them.
     pub counts: BTreeMap<String, Result<Option<u64>>>,
     with_tenants: BTreeSet<String>,
     unhealthy_nodes: Vec<String>,
@@ -46,7 +52,7 @@ impl ServerState {
             .iter()
             .map(Definition::name)
             .collect::<Result<Vec<_>>>()?;
-        let mut nodes = match policy.run("list nodes", || client.nodes()).await {
+        let mut nodes = match policy.run("list nodes", || client.node_states()).await {
             Err(error) if error.kind() == Kind::Unauthorised => Vec::new(),
             nodes => nodes?,
         };
@@ -77,8 +83,19 @@ impl ServerState {
         })
     }
 
-    /// Finds the aliases among these names. One that cannot be read does not count as a backup of its collection.
+    /// True for a collection, and for an alias whose collection exists.
+    pub fn has(&self, name: &str) -> bool {
+        self.collections
+            .contains(self.aliases.get(name).map_or(name, String::as_str))
+    }
+
+    /// Reads all aliases, or those among these names if the key may not list them. One that cannot be read does not count
+    /// as a backup of its collection.
     pub async fn add_aliases(&mut self, client: &Client, names: Vec<&str>) {
+        if let Ok(all) = client.all_aliases().await {
+            self.aliases = all;
+            return;
+        }
         let unknown = names
             .into_iter()
             .filter(|it| !self.collections.contains(*it));
@@ -92,20 +109,58 @@ impl ServerState {
         }
     }
 
-    /// Counts those of these collections and aliases that exist.
-    pub async fn add_counts(&mut self, client: &Client, mut names: Vec<&str>) {
-        names.retain(|it| self.collections.contains(*it) || self.aliases.contains_key(*it));
-        let looks = Vec::from_iter(names.iter().map(|name| self.count(client, name)));
+    /// Counts those of these collections and aliases that exist. Each has its last archive at `from`.
+    pub async fn add_counts(&mut self, client: &Client, from: &Path, mut all: Vec<(&str, &Entry)>) {
+        all.retain(|it| self.has(it.0));
+        let looks = Vec::from_iter(
+            all.iter()
+                .map(|(name, last)| self.count(client, name, from, last)),
+        );
         let counts: Vec<_> = stream::iter(looks).buffered(AT_ONCE).collect().await;
-        self.counts = names.into_iter().map(str::to_owned).zip(counts).collect();
+        self.counts = all.iter().map(|it| it.0.to_owned()).zip(counts).collect();
     }
 
-    async fn count(&self, client: &Client, name: &str) -> Result<Option<u64>> {
+    /// No request activates a tenant. An inactive one is taken to hold what the archive has of it.
+    async fn count(
+        &self,
+        client: &Client,
+        name: &str,
+        from: &Path,
+        last: &Entry,
+    ) -> Result<Option<u64>> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
-        if self.with_tenants.contains(name.as_str()) {
-            return Ok(client.tenants(&name).await?.is_empty().then_some(0));
+        if !self.with_tenants.contains(name.as_str()) {
+            return client.count(&name, &Tenant::NONE).await.map(Some);
         }
-        client.count(&name, &Tenant::NONE).await.map(Some)
+        let (mut active, mut inactive, mut sum) = (Vec::new(), BTreeSet::new(), 0u64);
+        for tenant in client.tenants(&name).await? {
+            match tenant.status {
+                TenantStatus::Hot => active.push(Tenant::named(&tenant.name)),
+                _ => drop(inactive.insert(Tenant::named(&tenant.name))),
+            }
+        }
+        for some in active.chunks(TENANTS_AT_ONCE) {
+            let counts = client.counts_of(&name, some).await?;
+            sum = counts.into_iter().fold(sum, u64::saturating_add);
+            if sum > 0 && !is_loss(last.object_count, sum) {
+                return Ok(None);
+            }
+        }
+        if inactive.is_empty() {
+            return Ok(Some(sum));
+        }
+        let path = from.join(&last.file);
+        let Ok(archive) = apart(move || Archive::open(&path)).await else {
+            return Ok(None);
+        };
+        let archived = archive
+            .trailer()
+            .into_iter()
+            .flat_map(|it| &it.integrity.tenants);
+        let hidden = archived.filter(|it| inactive.contains(&it.tenant));
+        Ok(Some(
+            hidden.map(|it| it.count).fold(sum, u64::saturating_add),
+        ))
     }
 
     /// Leaves out the collections that a job has `blocked`.

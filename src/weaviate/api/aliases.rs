@@ -1,5 +1,7 @@
 //! Aliases: other names of collections, which applications can use.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
@@ -16,13 +18,28 @@ struct Alias {
     class: String,
 }
 
+#[derive(Deserialize)]
+struct Aliases {
+    aliases: Option<Vec<Alias>>,
+}
+
 impl Client {
+    /// Every alias that the key may read, with its collection.
+    pub(crate) async fn all_aliases(&self) -> Result<BTreeMap<String, String>> {
+        let reply = self.get("aliases").await?;
+        if reply.status == StatusCode::NOT_FOUND {
+            return Ok(BTreeMap::new());
+        }
+        let Aliases { aliases } = self.parse("list aliases", &reply)?;
+        Ok(aliases
+            .into_iter()
+            .flatten()
+            .map(|it| (it.alias, it.class))
+            .collect())
+    }
+
     /// The aliases of a collection, sorted. Servers before 1.32 do not have aliases.
     pub async fn aliases(&self, name: &CollectionName) -> Result<Vec<String>> {
-        #[derive(Deserialize)]
-        struct Aliases {
-            aliases: Option<Vec<Alias>>,
-        }
         let reply = self.get(&format!("aliases?class={name}")).await?;
         if reply.status == StatusCode::NOT_FOUND {
             return Ok(Vec::new());

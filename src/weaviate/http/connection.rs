@@ -92,6 +92,11 @@ impl Connection {
         }
     }
 
+    /// The address as jobs and archives record it.
+    pub(crate) fn address(&self) -> Result<String> {
+        Ok(self.base()?.as_str().trim_end_matches('/').to_owned())
+    }
+
     /// The checked address without a trailing slash or `/v1`. An address with a user name or password is refused,
     /// because it would be printed.
     pub(in crate::weaviate) fn base(&self) -> Result<reqwest::Url> {

@@ -3,8 +3,10 @@
 mod choice;
 mod clocks;
 mod damage;
+mod everything;
 mod last_copies;
 mod merges;
+mod predictions;
 mod runbook;
 mod runs;
 mod shop;

@@ -153,7 +153,7 @@ fn an_emptied_collection_causes_a_warning_that_names_the_earlier_archive() {
     let world = plain(&["A", "B"]);
     assert!(!world.run(NIGHT).with(0).stderr.contains("shrunk"));
     world.run("col clear A B --force").with(0);
-    world.store().fill("B", 5, 4, 1);
+    world.store().fill("B", 6, 4, 1);
     let warning = format!(
         "holds 0 objects, and the earlier `{}` holds 10",
         archives(&world, "A")[0]
@@ -162,14 +162,14 @@ fn an_emptied_collection_causes_a_warning_that_names_the_earlier_archive() {
     assert_says(&ended, &warning);
     assert!(
         !ended.stderr.contains("`B` has shrunk"),
-        "half is not under half"
+        "more than half is left"
     );
     assert!(!world.run(NIGHT).with(0).stderr.contains("shrunk"));
     assert_says(&world.run(CHECK).with(0), &warning);
     let restored = new_machine(&world).run("col restore --from out --latest");
     assert_says(&restored.with(0), &warning);
     world.run("col clear B --force").with(0);
-    world.store().fill("B", 2, 4, 1);
+    world.store().fill("B", 3, 4, 1);
     assert_says(&world.run("col backup B -o out").with(0), "`B` has shrunk");
 }
 

@@ -155,3 +155,26 @@ pub fn follow_hint_with(world: &World, failed: &Ended, variables: &[(&str, Strin
     command.envs(variables.iter().cloned());
     start(command).wait()
 }
+
+/// Runs a printed command: the one with this number among those in the text.
+#[track_caller]
+pub fn follow(world: &World, text: &str, number: usize, flags: &str) -> Ended {
+    let span = text.split("`elysiactl ").nth(number + 1);
+    let words = span.unwrap_or_else(|| panic!("{text}")).split('`').next();
+    let mut command = world.command("");
+    command.args(shlex::split(&format!("{} {flags}", words.unwrap())).unwrap());
+    start(command).wait()
+}
+
+/// Writes the profiles, each with its server and the keys of its backups, which go to `out`.
+pub fn write_profiles(world: &World, profiles: &[(&str, &World, &str)]) {
+    let table = |(name, server, keys): &(&str, &World, &str)| {
+        let (url, out) = (server.sandbox.url(), world.at("out"));
+        format!(
+            "[profile.{name}]\nurl = '{url}'\n[profile.{name}.backup]\noutput = '{out}'\nverify = true\nresume = true\n{keys}\n"
+        )
+    };
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    let text: String = profiles.iter().map(table).collect();
+    std::fs::write(world.at("config/elysiactl/config.toml"), text).unwrap();
+}

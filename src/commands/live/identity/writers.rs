@@ -4,7 +4,7 @@ use crate::commands::live::identity::{Marks, Same, ask};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::job::{JobId, JobKind};
-use crate::journal::State;
+use crate::journal::{Obligation, State};
 use crate::model::CollectionName;
 use crate::weaviate::Client;
 
@@ -32,19 +32,27 @@ pub(crate) async fn unfinished_writers(
     Ok(writers)
 }
 
-/// Warns that a collection that is about to be read may be half filled.
+/// Warns that a collection that is about to be read may be half filled. Returns the job that would leave it so if it
+/// never ended: a restore, or a copy that has created the collection. A sync only keeps a whole one up to date.
 pub(crate) async fn warn_of_unfinished_writers(
     session: &Session,
     client: &Client,
     name: &CollectionName,
-) -> Result<()> {
+) -> Result<Option<JobId>> {
+    let mut filler = None;
     for State { job, spec, .. } in unfinished_writers(session, client, name, None).await? {
+        let is_creation = |it: &Obligation| matches!(it, Obligation::CreatedCollection { .. });
+        if spec.identity.kind == JobKind::Restore
+            || session.state.obligations_of(&job)?.iter().any(is_creation)
+        {
+            filler = Some(job.clone());
+        }
         let source = spec.identity.source;
         session.warn(&format!(
             "`{name}` may be incomplete: job {job} is unfinished and fills it from `{source}`"
         ));
     }
-    Ok(())
+    Ok(filler)
 }
 
 /// True if the target of this name is the collection at this server, under the job's address or another one.

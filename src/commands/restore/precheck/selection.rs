@@ -137,7 +137,12 @@ impl Precheck<'_> {
 
     /// What a restore of this archive can never bring back, one sentence each.
     fn lost_anyway(&self, selection: &Selection, objects: u64) -> Result<Vec<String>> {
-        let mut lost = Vec::new();
+        let (mut lost, skipped) = (Vec::new(), self.archive.skipped_tenants());
+        // A restore of everything promises what the backups were told to save, and has warned of the rest.
+        let is_promised = |name: &str| {
+            selection.has(&Tenant::named(name))
+                && !(self.request.everything.is_some() && skipped.contains(&name.to_owned()))
+        };
         let has_offloaded_status =
             |status: &str| serde_json::from_value(status.into()).is_ok_and(is_offloaded);
         let offloaded: Vec<&str> = self
@@ -146,7 +151,7 @@ impl Precheck<'_> {
             .iter()
             .filter(|tenant| has_offloaded_status(&tenant.status))
             .map(|tenant| tenant.name.as_str())
-            .filter(|name| selection.has(&Tenant::named(name)))
+            .filter(|name| is_promised(name))
             .collect();
         if !offloaded.is_empty() {
             lost.push(format!(
@@ -154,11 +159,10 @@ impl Precheck<'_> {
                 some_of(&offloaded)
             ));
         }
-        let skipped = self.archive.skipped_tenants();
         let skipped: Vec<&str> = skipped
-            .into_iter()
-            .map(String::as_str)
-            .filter(|name| !offloaded.contains(name) && selection.has(&Tenant::named(name)))
+            .iter()
+            .map(|name| name.as_str())
+            .filter(|name| !offloaded.contains(name) && is_promised(name))
             .collect();
         if !skipped.is_empty() {
             lost.push(format!(

@@ -1,0 +1,109 @@
+//! Each name belongs to the collection whose archive had it last, as an alias or as its own name.
+
+use std::collections::BTreeMap;
+
+use super::{Absence, Choice, Chosen};
+
+impl<'a> Choice<'a> {
+    pub(super) fn assign_aliases(&mut self) {
+        let holdings = self.holdings;
+        let mut claims = Vec::new();
+        for chosen in self.collections.values() {
+            let own = chosen.collection;
+            if let Some(place) = chosen.archive {
+                let names = holdings.archives[place].aliases().chain([own]);
+                let order = holdings.timeline.order_across(place);
+                claims.extend(names.map(|name| (order, name, own)));
+            }
+        }
+        claims.sort_unstable();
+        self.aliases = BTreeMap::new();
+        self.aliases.extend(claims.iter().map(|it| (it.1, it.2)));
+        self.aliases.retain(|name, owner| name != owner);
+    }
+
+    /// The collection that a user means by this name. An alias hides an earlier collection of its name only if backups
+    /// were made by it.
+    pub fn named(&self, name: &str) -> Option<&Chosen<'a>> {
+        let own = self.collections.get(name).filter(|it| it.archive.is_some());
+        own.filter(|_| !self.series.contains_key(name))
+            .or_else(|| self.owner(name))
+    }
+
+    /// The archives of the collection with this name and those that were saved by this alias, oldest first.
+    pub fn archives_named(&self, name: &str) -> Vec<usize> {
+        let own = self.named(name).into_iter().flat_map(|it| &it.archives);
+        let mut all = Vec::from_iter(
+            own.chain(self.series.get(name).into_iter().flatten())
+                .copied(),
+        );
+        all.sort_by_key(|at| self.holdings.timeline.order(*at));
+        all
+    }
+
+    /// The collection that had this name last.
+    fn owner(&self, name: &str) -> Option<&Chosen<'a>> {
+        if let Some(owner) = self.aliases.get(name) {
+            return self.collections.get(owner);
+        }
+        let own = self.collections.get(name);
+        let series = self.series.get(name).map_or(&[][..], Vec::as_slice);
+        let mut series = series.iter().map(|at| &self.holdings.archives[*at]);
+        let last = series
+            .clone()
+            .rfind(|it| it.is_usable())
+            .or(series.next_back());
+        let behind = last.and_then(|it| self.collections.get(it.entry.collection.as_str()));
+        own.filter(|it| it.archive.is_some()).or(behind).or(own)
+    }
+
+    /// A collection that was ever saved under its own name is not replaced by a switch: somebody has asked for it.
+    pub(super) fn find_replaced(&mut self) {
+        let (holdings, mut found) = (self.holdings, Vec::new());
+        for chosen in self.collections.values() {
+            let own = chosen.collection;
+            let other_owner =
+                |name: &str| Some(self.owner(name)?.collection).filter(|it| *it != own);
+            let newest = chosen.newest.map(|at| &holdings.archives[at]);
+            let mut aliases = newest.into_iter().flat_map(|it| it.aliases());
+            let has_lost_alias = aliases.any(|it| other_owner(it).is_some());
+            let mut successors = chosen.archives.iter().map(|at| {
+                let alias = holdings.entry(*at).alias();
+                alias.and_then(other_owner)
+            });
+            let is_switched = newest.is_some() && successors.clone().all(|it| it.is_some());
+            let by = successors.next_back().flatten().filter(|_| is_switched);
+            found.push((has_lost_alias, self.aliases.get(own).copied().or(by)));
+        }
+        for (chosen, (has_lost_alias, by)) in self.collections.values_mut().zip(found) {
+            chosen.has_lost_alias = has_lost_alias;
+            chosen.absence = by.map(|by| Absence::Replaced { by }).or(chosen.absence);
+        }
+    }
+
+    /// True if its last backup named it by an alias that has moved on, or if its own name has become an alias.
+    pub fn is_superseded(&self, chosen: &Chosen<'_>) -> bool {
+        let last = chosen.newest.or(chosen.archives.last().copied());
+        let alias = last.and_then(|at| self.holdings.entry(at).alias());
+        let mut names = alias.into_iter().chain([chosen.collection]);
+        names.any(|name| {
+            self.named(name)
+                .is_some_and(|it| it.collection != chosen.collection)
+        })
+    }
+
+    /// The aliases of this archive that belong to another collection by now, each with that collection.
+    pub fn moved_aliases(&self, place: usize) -> Vec<(&'a str, &'a str)> {
+        let holding = &self.holdings.archives[place];
+        let with_owner = |alias: &'a str| {
+            let own = self
+                .collections
+                .get(alias)
+                .filter(|it| it.archive.is_some());
+            let owner = self.aliases.get(alias).copied();
+            Some((alias, owner.or(own.map(|it| it.collection))?))
+        };
+        let all = holding.aliases().filter_map(with_owner);
+        all.filter(|it| it.1 != holding.entry.collection).collect()
+    }
+}

@@ -1,0 +1,110 @@
+//! A collection is deleted only if a later run would have saved it and found it gone. An exclusion, a shorter list and
+//! a run that has not ended say nothing about it.
+
+use std::collections::{BTreeMap, HashSet};
+
+use super::{Absence, Choice, Chosen};
+use crate::catalog::losses::is_loss;
+use crate::model::Selector;
+
+impl Choice<'_> {
+    pub(super) fn find_deletions(&mut self) {
+        let mut by_pattern: BTreeMap<&Selector, Vec<usize>> = BTreeMap::new();
+        let mut missed: HashSet<(usize, &str)> = HashSet::new();
+        for (rank, run) in self.runs().filter(|it| it.1.end.is_some()) {
+            if run.selector.has_pattern() {
+                by_pattern.entry(&run.selector).or_default().push(rank);
+            }
+            let all = run.collections.iter();
+            let gone = all.filter(|it| !it.existed() && it.archive.is_none());
+            missed.extend(gone.map(|it| (rank, it.name.as_str())));
+        }
+        let timeline = &self.holdings.timeline;
+        for chosen in self.collections.values_mut() {
+            let name = chosen.collection;
+            let is_gone = |rank: &usize| missed.contains(&(*rank, name));
+            let last_seen = chosen.meant_by.iter().rfind(|it| !is_gone(it));
+            let (Some(first), Some(last)) = (chosen.archives.first(), chosen.archives.last())
+            else {
+                continue;
+            };
+            let is_later = |rank: &usize| {
+                Some(rank) > last_seen
+                    && timeline.is_before(*last, *rank)
+                    && !timeline.is_misdated(*first)
+            };
+            let by_name = chosen.meant_by.iter().find(|it| is_later(it));
+            let finders = by_pattern.iter().filter_map(|(selector, ranks)| {
+                let first = ranks.get(ranks.partition_point(|it| !is_later(it)))?;
+                selector.selects(name).then_some(first)
+            });
+            let finder = finders.chain(by_name).min();
+            chosen.absence = finder.map(|&run| Absence::Deleted {
+                run,
+                is_loss: false,
+            });
+        }
+    }
+
+    /// Compares what each run has found gone with what was left.
+    pub(super) fn weigh_deletions(&mut self) {
+        let mut lost: BTreeMap<usize, u64> = BTreeMap::new();
+        for chosen in self.collections.values() {
+            if let Some(Absence::Deleted { run, .. }) = chosen.absence {
+                let sum = lost.entry(run).or_default();
+                *sum = sum.saturating_add(self.objects(chosen));
+            }
+        }
+        lost.retain(|run, lost| {
+            let left = self.objects_during(*run);
+            is_loss(left.saturating_add(*lost), left)
+        });
+        let holdings = self.holdings;
+        for chosen in self.collections.values_mut() {
+            let has_objects = chosen
+                .archive
+                .is_some_and(|at| holdings.entry(at).object_count > 0);
+            if let Some(Absence::Deleted { run, is_loss }) = &mut chosen.absence {
+                *is_loss = has_objects && lost.contains_key(run);
+            }
+        }
+    }
+
+    fn objects(&self, chosen: &Chosen<'_>) -> u64 {
+        let archive = chosen.archive.map(|at| self.holdings.entry(at));
+        archive.map_or(0, |it| it.object_count)
+    }
+
+    /// What the run has saved, and the collections that it has left out or failed to save.
+    fn objects_during(&self, rank: usize) -> u64 {
+        let run = &self.holdings.runs[rank];
+        let saved = run.collections.iter().filter(|it| it.archive.is_some());
+        let names: HashSet<&str> = saved.clone().flat_map(|it| it.names()).collect();
+        let was_there = |it: &&Chosen<'_>| {
+            let is_gone = match it.absence {
+                Some(Absence::Deleted { run, .. }) => run <= rank,
+                other => other.is_some(),
+            };
+            !is_gone
+                && !names.contains(it.collection)
+                && (it.meant_by.contains(&rank) || !run.selector.selects(it.collection))
+        };
+        let others = self.collections.values().filter(was_there);
+        let saved = saved.flat_map(|it| &it.archive).map(|it| it.objects);
+        let all = saved.chain(others.map(|it| self.objects(it)));
+        all.fold(0, u64::saturating_add)
+    }
+
+    /// The last archives of all collections that were lost together with the one whose last archive this is.
+    pub fn lost_with(&self, place: usize) -> Vec<usize> {
+        let mut all = self.collections.values();
+        let own = all.find(|it| it.archive == Some(place));
+        match own.and_then(|it| it.absence) {
+            absence @ Some(Absence::Deleted { is_loss: true, .. }) => {
+                let same = self.collections.values().filter(|it| it.absence == absence);
+                same.filter_map(|it| it.archive).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! What a destination holds: its archives with their marks, and the records of its runs. Every decision about them
+//! starts here, and needs no further reading.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+
+use super::entry::Entry;
+use super::losses::{Losses, Step};
+use super::runs::RunRecord;
+use super::timeline::{Dated, Timeline};
+
+/// Whether an archive can be relied on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Condition {
+    Good,
+    /// It lacks objects, or differed from its collection.
+    Incomplete,
+    /// A verification has found damage.
+    Damaged,
+    /// It is damaged so that only its name is known.
+    Unreadable,
+    /// Only its name is known, and it may be intact: the store refuses it, or a later release wrote it.
+    Refused,
+}
+
+/// What an archive has of the tenants that were inactive during its backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum InactiveTenants {
+    None,
+    /// Also if its list of tenants cannot be read.
+    Saved,
+    /// They are all that it lacks.
+    LeftOut,
+}
+
+/// How the collection of an archive is tied to others.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Links {
+    pub aliases: Vec<String>,
+    /// The collections that its properties refer to.
+    pub references: Vec<String>,
+}
+
+/// One archive.
+#[derive(Clone, Debug)]
+pub(crate) struct Holding {
+    pub entry: Entry,
+    pub condition: Condition,
+    pub finished: Timestamp,
+    /// What identifies its source; empty if nothing does.
+    pub traits: Vec<String>,
+    /// True if somebody has accepted the loss of what only this archive holds.
+    pub is_accepted: bool,
+    pub inactive: InactiveTenants,
+    /// `None` until an archive of version 2.0 is opened with its key.
+    pub links: Option<Links>,
+}
+
+impl Holding {
+    pub fn new(entry: Entry, condition: Condition) -> Self {
+        Holding {
+            finished: entry.timestamp,
+            entry,
+            condition,
+            traits: Vec::new(),
+            is_accepted: false,
+            inactive: InactiveTenants::None,
+            links: None,
+        }
+    }
+
+    pub fn is_opened(&self) -> bool {
+        !matches!(self.condition, Condition::Unreadable | Condition::Refused)
+    }
+
+    /// True if it restores its collection with all objects.
+    pub fn is_whole(&self) -> bool {
+        self.condition == Condition::Good && self.entry.is_of_everything()
+    }
+
+    /// True if it was made to hold everything that a backup can read without activating a tenant.
+    pub fn is_of_collection(&self) -> bool {
+        self.entry.is_of_everything() || self.inactive == InactiveTenants::LeftOut
+    }
+
+    pub fn is_usable(&self) -> bool {
+        self.condition == Condition::Good && self.is_of_collection()
+    }
+
+    /// The aliases that led to its collection, as far as they are known.
+    pub fn aliases(&self) -> impl Iterator<Item = &str> {
+        let listed = self.links.iter().flat_map(|it| &it.aliases);
+        let tagged = self.entry.alias().filter(|_| self.links.is_none());
+        listed.map(String::as_str).chain(tagged)
+    }
+
+    pub fn references(&self) -> impl Iterator<Item = &str> {
+        let all = self.links.iter().flat_map(|it| &it.references);
+        all.map(String::as_str)
+    }
+}
+
+/// Archives and runs are named by their places in these lists.
+pub(crate) struct Holdings {
+    pub archives: Vec<Holding>,
+    /// Oldest first.
+    pub runs: Vec<RunRecord>,
+    pub timeline: Timeline,
+    pub losses: Losses,
+    now: Timestamp,
+}
+
+impl Holdings {
+    /// Archives of one collection from the same second must be in the order of their numbers.
+    pub fn new(archives: Vec<Holding>, runs: Vec<RunRecord>, now: Timestamp) -> Self {
+        let dated = Vec::from_iter(archives.iter().map(|it| Dated {
+            entry: &it.entry,
+            finished: it.finished,
+        }));
+        let timeline = Timeline::of(&dated, &runs, now);
+        let mut places = Vec::from_iter(0..archives.len());
+        places.retain(|at| archives[*at].is_opened() && !timeline.is_misdated(*at));
+        places.sort_by_key(|at| timeline.order(*at));
+        let losses = Losses::among(places.into_iter().map(|place| Step {
+            place,
+            entry: &archives[place].entry,
+            traits: &archives[place].traits,
+            is_good: archives[place].condition == Condition::Good,
+            is_accepted: archives[place].is_accepted,
+        }));
+        Holdings {
+            archives,
+            runs,
+            timeline,
+            losses,
+            now,
+        }
+    }
+
+    /// What the destination held at this time, by the clocks of the backups.
+    pub fn as_of(&self, time: Timestamp) -> Self {
+        let (mut archives, mut runs) = (self.archives.clone(), self.runs.clone());
+        archives.retain(|it| it.finished < time);
+        runs.retain(|run| run.started < time);
+        runs.sort_by_key(|run| run.started);
+        for run in &mut runs {
+            run.end.take_if(|end| end.time > time);
+        }
+        Holdings::new(archives, runs, self.now)
+    }
+
+    pub fn entry(&self, place: usize) -> &Entry {
+        &self.archives[place].entry
+    }
+
+    /// The labels or addresses of the servers that have archives. If no archive names its server, that is "".
+    pub fn servers(&self) -> Vec<&str> {
+        let mut all = BTreeSet::from_iter(self.archives.iter().map(|it| it.entry.cluster.as_str()));
+        all.remove("");
+        if all.is_empty() {
+            all.extend(self.runs.iter().map(|run| run.cluster.as_str()));
+        }
+        if all.is_empty() {
+            all.insert("");
+        }
+        Vec::from_iter(all)
+    }
+}

@@ -1,0 +1,156 @@
+//! How users name an archive: by its file, by the start of its id, or as the latest one.
+
+use jiff::Timestamp;
+
+use super::choice::{Choice, Chosen, choose_each};
+use super::entry::Entry;
+use super::holdings::{Condition, Holding, Holdings};
+use crate::error::{Error, Kind, Result};
+
+/// The archive that a user names: `latest`, `latest:COLLECTION`, the start of an id, or the name of a file.
+///
+/// `is_good` says whether an archive may be the last one of its collection.
+pub fn select<'a>(
+    entries: &'a [Entry],
+    wanted: &str,
+    is_good: impl Fn(&Entry) -> bool,
+) -> Result<&'a Entry> {
+    let holding = |entry: &Entry| match is_good(entry) {
+        true => Holding::new(entry.clone(), Condition::Good),
+        false => Holding::new(entry.clone(), Condition::Incomplete),
+    };
+    let all = entries.iter().map(holding).collect();
+    let holdings = Holdings::new(all, Vec::new(), Timestamp::MAX);
+    find(&holdings, wanted).map(|place| &entries[place])
+}
+
+/// Like [`select`], with the place of the archive.
+pub(crate) fn find(holdings: &Holdings, wanted: &str) -> Result<usize> {
+    let mut opened = Vec::from_iter(0..holdings.archives.len());
+    opened.retain(|at| holdings.archives[*at].is_opened());
+    let entries = || opened.iter().map(|at| (*at, holdings.entry(*at)));
+    if let Some((place, _)) = entries().find(|it| it.1.file == wanted) {
+        return Ok(place);
+    }
+    let name = match wanted {
+        "latest" => Some(only_collection(entries().map(|it| it.1))?),
+        _ => wanted.strip_prefix("latest:"),
+    };
+    if let Some(name) = name {
+        return latest(&choose_each(holdings), name).map(|it| it.2);
+    }
+    let found = entries().filter(|it| !wanted.is_empty() && it.1.id.starts_with(wanted));
+    match Vec::from_iter(found)[..] {
+        [(place, _)] => Ok(place),
+        [] => Err(missing(format!("there is no archive `{wanted}`"))),
+        [(_, first), (_, second), ..] => Err(Error::new(
+            Kind::Usage,
+            format!(
+                "`{wanted}` matches several archives, such as `{}` and `{}`",
+                first.file, second.file
+            ),
+        )
+        .with_hint("type more characters of the id, or the name of the file")),
+    }
+}
+
+fn only_collection<'a>(mut entries: impl Iterator<Item = &'a Entry>) -> Result<&'a str> {
+    let first = entries.next();
+    let first = first.ok_or_else(|| missing("there is no archive".to_owned()))?;
+    let one = first.collection.as_str();
+    match entries.find(|it| it.collection != one) {
+        None => Ok(one),
+        Some(Entry { collection, .. }) => Err(Error::new(
+            Kind::Usage,
+            format!("`latest` is ambiguous: there are archives of `{one}` and of `{collection}`"),
+        )
+        .with_hint(format!("name the collection: latest:{one}"))),
+    }
+}
+
+/// The latest archive of a collection or an alias. Only one of the servers may have such an archive.
+pub(crate) fn latest<'c, 'a>(
+    choices: &'c [Choice<'a>],
+    name: &str,
+) -> Result<(&'c Choice<'a>, &'c Chosen<'a>, usize)> {
+    let known = Vec::from_iter(choices.iter().flat_map(|it| Some((it, it.named(name)?))));
+    if known.iter().all(|it| it.1.archives.is_empty()) {
+        return Err(missing(format!("there is no archive of `{name}`")));
+    }
+    let with_latest = known
+        .iter()
+        .flat_map(|it| Some((it.0, it.1, it.1.latest()?)));
+    let mut found = Vec::from_iter(with_latest);
+    found.sort_by_key(|it| it.0.holdings.timeline.order(it.2));
+    let Some(last) = found.pop() else {
+        return Err(missing(format!("there is no complete archive of `{name}`")));
+    };
+    let (holdings, own) = (last.0.holdings, last.0.holdings.entry(last.2));
+    let mut others = found.iter().map(|it| holdings.entry(it.2));
+    // Archives of earlier versions do not name their cluster.
+    match others.rfind(|it| !it.cluster.is_empty() && !own.cluster.is_empty()) {
+        None => Ok(last),
+        Some(other) => Err(Error::new(
+            Kind::Usage,
+            format!(
+                "`{name}` was backed up from several clusters: {} and {}",
+                own.cluster, other.cluster
+            ),
+        )
+        .with_hint(format!(
+            "name the archive by its id: {} (from {}), or {} (from {})",
+            own.id, own.cluster, other.id, other.cluster
+        ))),
+    }
+}
+
+fn missing(message: String) -> Error {
+    Error::new(Kind::NotFound, message)
+        .with_hint("run `elysiactl backups ls` for a list of archives")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::entry::tests::entry;
+
+    fn found(entries: &[Entry], wanted: &str) -> Result<u32, Kind> {
+        let found = select(entries, wanted, |entry| entry.is_complete);
+        let number = |entry: &Entry| u32::from_str_radix(&entry.id, 16).unwrap();
+        found.map(number).map_err(|error| error.kind())
+    }
+
+    #[test]
+    fn latest_is_the_last_complete_archive_of_one_collection_and_cluster() {
+        let mut entries = vec![entry("A", "x", 3), entry("A", "x", 1), entry("A", "", 2)];
+        assert_eq!(found(&entries, "latest"), Ok(3));
+        assert_eq!(found(&entries, "latest:A"), Ok(3));
+        assert_eq!(found(&entries, "latest:B"), Err(Kind::NotFound));
+        // None of these holds the whole collection.
+        let mut partial = [4, 5, 6].map(|id| entry("A", "x", id));
+        partial[0].is_complete = false;
+        partial[1].selection = "tenants: a".to_owned();
+        partial[2].contents = "schema-only".to_owned();
+        assert_eq!(found(&partial, "latest"), Err(Kind::NotFound));
+        entries.extend(partial);
+        assert_eq!(found(&entries, "latest"), Ok(3));
+        entries.push(entry("A", "y", 0));
+        assert_eq!(found(&entries, "latest"), Err(Kind::Usage));
+        entries.pop();
+        entries.push(entry("B", "x", 7));
+        assert_eq!(found(&entries, "latest"), Err(Kind::Usage));
+        assert_eq!(found(&entries, "latest:A"), Ok(3));
+    }
+
+    #[test]
+    fn an_archive_is_named_by_the_start_of_its_id_or_by_its_file() {
+        let entries = [entry("A", "x", 0x12), entry("A", "x", 0x0100_0000)];
+        assert_eq!(found(&entries, "01"), Ok(0x0100_0000));
+        assert_eq!(found(&entries, "00000012"), Ok(0x12));
+        assert_eq!(found(&entries, "A_full_18.json"), Ok(0x12));
+        assert_eq!(found(&entries, "0"), Err(Kind::Usage));
+        for missing in ["", "2", "A_full"] {
+            assert_eq!(found(&entries, missing), Err(Kind::NotFound), "{missing}");
+        }
+    }
+}

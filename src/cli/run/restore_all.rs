@@ -1,0 +1,200 @@
+//! `col restore --all`, unless it merges, replaces or switches: then the user has said what becomes of each collection.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use super::request::Connections;
+use super::restore::{open_archives, request_of, with_files};
+use super::{Done, Run};
+use crate::api::RestoreOptions;
+use crate::cli::config::Purpose;
+use crate::cli::flags::backups::destination;
+use crate::cli::flags::restore::RestoreArgs;
+use crate::cli::flags::values::expand_list;
+use crate::commands::request::{Everything, LeftOut};
+use crate::commands::{
+    self, ChosenArchives, EarlierRestore, RestoreOperation, SAME_SERVER, Session, Triage,
+    Unfinished, quoted,
+};
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Reporter as _};
+
+pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
+    let done = restore(run, args).await.unwrap_or_else(Done::from);
+    Ok(Done {
+        error: done.error.map(|error| run.with_same_command(error)),
+        ..done
+    })
+}
+
+async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
+    let from = args.choice.from.as_deref().unwrap_or_default();
+    let ends = Connections::to(run.connect(Purpose::Write)?);
+    let session = run.session(&args.job.tuning, &args.resume)?;
+    let everything = everything(run, args, from)?;
+    let mut earlier = EarlierRestore::unfinished(&session, &everything)?;
+    let restarted = earlier.take_if(|_| session.unfinished == Unfinished::Restart);
+    let chosen = match &earlier {
+        Some(earlier) => archives_of(run, args, from, earlier).await?,
+        None => run.choose_archives(&[], &args.choice, from).await?,
+    };
+    let (mut requests, mut left_out) = (Vec::new(), Vec::new());
+    if !chosen.paths.is_empty() {
+        let args = with_files(args, &chosen.paths)?;
+        (requests, left_out) = open_archives(run, &session, &ends, &args, &chosen)?;
+    }
+    for request in &mut requests {
+        request.everything = Some(everything.clone());
+    }
+    if let Some(earlier) = earlier {
+        for (request, recorded) in requests.iter_mut().zip(&earlier.options) {
+            if recorded.fills {
+                request.fill();
+            }
+        }
+        left_out.extend(earlier.left_out);
+    } else {
+        let mut held = chosen.held;
+        requests = triage(
+            run,
+            (&session, &ends),
+            args,
+            requests,
+            &mut held,
+            restarted.as_ref(),
+        )
+        .await?;
+        // The last error is that of the command, and should be a cause.
+        for (name, error) in held.into_iter().rev() {
+            left_out.push(LeftOut::of(&name, &run.with_same_command(error)));
+        }
+    }
+    if requests.is_empty() && left_out.is_empty() {
+        run.screen
+            .event(&Event::Note("everything is restored; nothing to do"));
+        return Ok(Done::default());
+    }
+    run.carry_out(&session, &ends, request_of(run, args, requests, left_out)?)
+        .await
+}
+
+fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<Everything> {
+    let place = commands::absolute(&destination(from)?)?;
+    let label = args.choice.cluster_label.as_ref();
+    let mut exclude = expand_list(&args.choice.exclude)?;
+    exclude.sort();
+    let exclude: String = exclude
+        .iter()
+        .map(|it| format!(" --exclude {it}"))
+        .collect();
+    Ok(Everything {
+        source: place.trim_end_matches('/').to_owned()
+            + &label.map(|it| format!(" ({it})")).unwrap_or_default(),
+        // As it was typed, because an age means another time in each run.
+        selection: format!("--all{}{exclude}", run.repeated("at")),
+    })
+}
+
+/// The archives of the unfinished job. Only a damaged one is chosen again.
+async fn archives_of(
+    run: &Run,
+    args: &RestoreArgs,
+    from: &str,
+    earlier: &EarlierRestore,
+) -> Result<ChosenArchives> {
+    let mut paths = Vec::from_iter(earlier.archives().map(|it| it.0.clone()));
+    let mut replacements = Vec::new();
+    if earlier.archives().any(|it| it.2) {
+        let now = run.choose_archives(&[], &args.choice, from).await?;
+        let damaged = BTreeSet::from_iter(earlier.archives().filter(|it| it.2).map(|it| it.1));
+        let named = now.collections.iter().zip(now.paths);
+        replacements.extend(
+            named
+                .filter(|it| damaged.contains(it.0.as_str()))
+                .map(|it| it.1),
+        );
+    }
+    replacements.extend(
+        run.replacements(&args.choice.use_archive, Some(from))
+            .await?,
+    );
+    let session = run.looking_session()?;
+    commands::replace_archives(&session, paths.iter_mut().collect(), &replacements).map_err(|error| {
+        let id = &earlier.job.job;
+        error.with_hint(format!("job {id} is unfinished; finish it with `elysiactl jobs resume {id}`, then run this command again"))
+    })?;
+    let moved = earlier.options.iter().map(|it| it.moved_aliases.clone());
+    let moved_aliases: BTreeMap<PathBuf, Vec<String>> = paths.iter().cloned().zip(moved).collect();
+    Ok(ChosenArchives {
+        paths,
+        moved_aliases,
+        ..ChosenArchives::default()
+    })
+}
+
+/// The requests that the job carries out. Adds those that need a decision to the `held` collections.
+async fn triage(
+    run: &Run,
+    (session, ends): (&Session, &Connections),
+    args: &RestoreArgs,
+    requests: Vec<RestoreOptions>,
+    held: &mut Vec<(String, Error)>,
+    restarted: Option<&EarlierRestore>,
+) -> Result<Vec<RestoreOptions>> {
+    if requests.is_empty() {
+        return Ok(requests);
+    }
+    let operation = RestoreOperation::open(session, &ends.servers().main, requests.clone())?;
+    let names = held.iter().map(|it| it.0.clone()).collect();
+    let results = Box::pin(operation.triage(names, restarted)).await?;
+    let (mut kept, mut waiting, mut without_access) = (Vec::new(), Vec::new(), None);
+    for (mut request, result) in requests.into_iter().zip(results) {
+        let name = request
+            .opened
+            .as_ref()
+            .map(|it| it.header().collection.to_string());
+        let (name, path) = (
+            name.unwrap_or_default(),
+            quoted(&request.archive.to_string_lossy()),
+        );
+        match result {
+            Triage::Create => kept.push(request),
+            Triage::Fill => {
+                run.screen.event(&Event::Note(&format!(
+                    "`{name}` exists and is empty; it is filled"
+                )));
+                request.fill();
+                kept.push(request);
+            }
+            Triage::Done(earlier) => {
+                let id = &earlier.job.job;
+                run.screen.event(&Event::Note(&format!(
+                    "job {id} has already restored `{name}`"
+                )));
+                if args.verify && !earlier.options.iter().any(|it| it.verify) {
+                    let command = run.with_same_server(&format!(
+                        "elysiactl col verify {path} --live{SAME_SERVER}"
+                    ));
+                    let warning = format!(
+                        "`{name}` is not compared with its archive; for that, run `{command}`"
+                    );
+                    run.screen.event(&Event::Warning(&warning));
+                }
+                without_access = without_access.or((!earlier.has_access).then_some(path));
+            }
+            Triage::Held(error) if error.kind() == Kind::Declined => waiting.push((name, error)),
+            Triage::Held(error) => held.push((name, error)),
+        }
+    }
+    held.extend(waiting);
+    if let Some(path) = without_access.filter(|_| args.access.with_access && kept.is_empty()) {
+        let error = Error::new(
+            Kind::Mismatch,
+            "the collections are restored already, but without roles and users",
+        );
+        held.push(("--with-access".to_owned(), error.with_hint(format!(
+            "to add these, run `elysiactl col restore {path} --merge --skip-data --with-access{SAME_SERVER}`"
+        ))));
+    }
+    Ok(kept)
+}

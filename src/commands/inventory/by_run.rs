@@ -1,0 +1,304 @@
+//! `--run` and `--at`: exactly the archives of one run.
+//!
+//! A run that lacks an archive is refused, and the error has the command that fills the gap.
+
+use std::collections::BTreeSet;
+
+use crate::catalog::{self, Absence, Choice, RunMember, RunRecord, current};
+use crate::commands::inventory::chooser::{
+    Chooser, ChosenArchives, Paths, RestorePoint, choose_cluster, nothing_selected,
+};
+use crate::commands::inventory::runs::{BySeal, Remains};
+use crate::commands::inventory::{SAME_COMMAND, describe, minute, quoted, use_archive};
+use crate::count::{counted, some_of};
+use crate::error::{Error, Kind, Result};
+use crate::model::is_meant;
+
+impl<'a> Chooser<'a> {
+    /// The run that is meant; `None` if the last archive of each collection is.
+    pub(super) fn run_at(&self, point: &RestorePoint) -> Result<Option<&'a RunRecord>> {
+        Ok(match point {
+            RestorePoint::Run(id) if id == "latest" => {
+                Some(self.last_run()?.ok_or_else(|| self.no_run())?)
+            }
+            RestorePoint::Run(id) => Some(self.run_with(id)?),
+            RestorePoint::At(_) => self.last_run()?.filter(|run| !self.has_later_backup(run)),
+            RestorePoint::Latest | RestorePoint::Everything(_) => None,
+        })
+    }
+
+    /// Oldest first.
+    fn runs(&self) -> impl DoubleEndedIterator<Item = &'a RunRecord> + use<'a> {
+        let (all, server) = (self.holdings.runs.iter(), self.server);
+        all.filter(move |run| server.is_none_or(|it| run.cluster == it))
+    }
+
+    fn choice_of(&self, run: &RunRecord) -> Option<&Choice<'a>> {
+        self.choices.iter().find(|it| it.server == run.cluster)
+    }
+
+    fn is_selected(&self, member: &RunMember) -> bool {
+        let is_among = |words: &[String]| {
+            let mut names = member.names();
+            names.any(|name| words.iter().any(|it| is_meant(it, name)))
+        };
+        (self.selector.all || is_among(&self.selector.names)) && !is_among(&self.selector.exclude)
+    }
+
+    fn run_with(&self, id: &str) -> Result<&'a RunRecord> {
+        let is_named = |run: &&RunRecord| !id.is_empty() && run.id.starts_with(id);
+        match Vec::from_iter(self.runs().filter(is_named))[..] {
+            [run] => Ok(run),
+            [] => Err(
+                Error::new(Kind::NotFound, format!("there is no run `{id}`"))
+                    .with_hint("run `elysiactl backups ls --runs` for a list of runs"),
+            ),
+            _ => Err(
+                Error::new(Kind::Usage, format!("several runs begin with `{id}`"))
+                    .with_hint("type more characters of the id"),
+            ),
+        }
+    }
+
+    fn no_run(&self) -> Error {
+        if let Err(error) = self.stock.check_names(&self.choices, &self.selector.names) {
+            return error;
+        }
+        let path = self.stock.storage.path("");
+        let message = format!(
+            "no run in `{}` has backed up these collections",
+            path.display()
+        );
+        Error::new(Kind::NotFound, message).with_hint(
+            "pass --all for everything, --latest for the last archive of each collection, or choose a run from `elysiactl backups ls --runs`",
+        )
+    }
+
+    /// A name or a pattern that matches no collection of the run.
+    fn unmatched(&self, run: &RunRecord) -> Option<&String> {
+        let saved = || run.collections.iter().flat_map(RunMember::names);
+        let mut names = self.selector.names.iter();
+        names.find(|name| !saved().any(|it| is_meant(name, it)))
+    }
+
+    /// The last ended run with the wanted collections. A later run that has saved fewer of them does not hide it.
+    fn last_run(&self) -> Result<Option<&'a RunRecord>> {
+        let fits = |run: &&RunRecord| {
+            !run.is_partial
+                && self.unmatched(run).is_none()
+                && run.collections.iter().any(|it| self.is_selected(it))
+        };
+        let (ended, open): (Vec<&RunRecord>, Vec<&RunRecord>) = self
+            .runs()
+            .rev()
+            .filter(fits)
+            .partition(|run| run.end.is_some());
+        let all = self.choices.iter().flat_map(|it| it.collections.values());
+        let gone = all.filter(|it| it.absence.is_some() || it.has_lost_alias);
+        let gone = BTreeSet::from_iter(gone.map(|it| it.collection));
+        let is_wanted = |it: &RunMember| {
+            self.is_selected(it) && it.names().last().is_none_or(|name| !gone.contains(name))
+        };
+        let last = current(ended.into_iter(), is_wanted);
+        let Some(newest) = last.first() else {
+            return Ok(None);
+        };
+        if let Some(other) = last.iter().find(|it| it.cluster != newest.cluster) {
+            return Err(several_clusters(&newest.cluster, &other.cluster));
+        }
+        let has_most = |run: &&&RunRecord| last.iter().all(|other| run.covers(other, is_wanted));
+        let chosen = last.iter().find(has_most);
+        let chosen = chosen.or_else(|| last.iter().find(|it| it.selector.all));
+        let chosen = *chosen.ok_or_else(|| several_selections(&last))?;
+        if newest.id != chosen.id {
+            self.note(&format!(
+                "the later {} has only `{}`",
+                describe(newest),
+                newest.selector
+            ));
+        }
+        if let Some(run) = open.first().filter(|it| it.order() > chosen.order()) {
+            let why = self.until.map_or("has not ended".to_owned(), |it| {
+                format!("had not ended at {it}")
+            });
+            self.session.warn(&format!(
+                "the later {} is not used, because it {why}",
+                describe(run)
+            ));
+        }
+        Ok(Some(chosen))
+    }
+
+    /// True if only one collection is wanted, and it was backed up alone after the run.
+    fn has_later_backup(&self, run: &RunRecord) -> bool {
+        let ([_], false) = (&self.selector.names[..], self.selector.has_pattern()) else {
+            return false;
+        };
+        let selected = self.choice_of(run).map(|it| it.selected(&self.selector));
+        let last = selected.and_then(|it| it.first()?.1.last_whole);
+        last.is_some_and(|at| {
+            self.holdings.timeline.run_of(at).is_none()
+                && self.holdings.entry(at).timestamp > run.started
+        })
+    }
+
+    /// Exactly the archives of the run.
+    pub(super) fn archives_of(
+        &self,
+        run: &RunRecord,
+        chosen: &mut ChosenArchives,
+    ) -> Result<Paths> {
+        if let Some(name) = self.unmatched(run) {
+            let message = format!("{} has no collection `{name}`", describe(run));
+            return Err(Error::new(Kind::NotFound, message).with_hint(
+                "run `elysiactl backups ls --runs` with this name for the runs that have it",
+            ));
+        }
+        let archives = BySeal::of(&self.stock.listing);
+        let (mut paths, mut gaps) = (Paths::new(), Vec::new());
+        for member in run.collections.iter().filter(|it| self.is_selected(it)) {
+            let path = match (self.replacement(member.names()), archives.remains(member)) {
+                (Some(path), _) => path,
+                (None, Remains::Archive(it))
+                    if !it.has_failed() && it.entry.half_filled_by().is_none() =>
+                {
+                    self.stock.storage.path(&it.entry.file)
+                }
+                (None, remains) => {
+                    gaps.push((member, remains));
+                    continue;
+                }
+            };
+            paths.insert(member.name.clone(), path);
+        }
+        if !gaps.is_empty() {
+            return Err(self.refuse_gaps(run, &gaps, !paths.is_empty()));
+        }
+        if paths.is_empty() {
+            return Err(nothing_selected());
+        }
+        let count = counted(paths.len() as u64, "collection");
+        self.note(&format!(
+            "{} is used: {count} of {}",
+            describe(run),
+            run.cluster
+        ));
+        self.name_the_others(run, chosen);
+        Ok(paths)
+    }
+
+    /// Names the selected collections that have archives and are not in the run.
+    fn name_the_others(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
+        let Some(choice) = self.choice_of(run).filter(|_| !run.is_partial) else {
+            return;
+        };
+        let saved = BTreeSet::from_iter(run.collections.iter().flat_map(RunMember::names));
+        let mut others = choice.selected(&self.selector);
+        others.retain(|(name, it)| {
+            it.archive.is_some() && !saved.contains(name) && !saved.contains(it.collection)
+        });
+        let (deleted, mut present): (Vec<_>, Vec<_>) = others
+            .into_iter()
+            .map(|it| it.1)
+            .partition(|it| matches!(it.absence, Some(Absence::Deleted { .. })));
+        present.retain(|it| it.absence.is_none() && !choice.is_superseded(it));
+        let left_out = format!("not in {}", describe(run));
+        chosen
+            .warnings
+            .extend(self.not_restored(choice, &present, &left_out));
+        chosen.warnings.extend(self.not_restored(
+            choice,
+            &deleted,
+            "deleted before a later backup",
+        ));
+    }
+
+    /// The error for a run that lacks archives, with the command that takes the nearest others.
+    fn refuse_gaps(
+        &self,
+        run: &RunRecord,
+        gaps: &[(&RunMember, Remains)],
+        has_others: bool,
+    ) -> Error {
+        let (mut reasons, mut remedies, mut flags) = (Vec::new(), Vec::new(), String::new());
+        // The nearest archive may be later than the time that was asked for.
+        let choice = catalog::choose(&self.stock.holdings, &run.cluster);
+        let mut can_be_filled = has_others;
+        for (member, remains) in gaps {
+            let (name, code) = (&member.name, member.exit_code.filter(|code| *code != 0));
+            let code = code.map(|code| format!(", exit code {code}"));
+            reasons.push(format!(
+                "`{name}` ({}{})",
+                remains.name(),
+                code.unwrap_or_default()
+            ));
+            match nearest(&choice, run, name).map(|at| choice.holdings.entry(at)) {
+                Some(entry) => {
+                    remedies.push(format!("`{name}` as of {}", minute(entry.timestamp)));
+                    flags += &use_archive(&self.stock.storage.path(&entry.file));
+                    can_be_filled = true;
+                }
+                None => {
+                    remedies.push(format!("without `{name}`"));
+                    flags += &format!(" --exclude {}", quoted(name));
+                }
+            }
+        }
+        let kind = match gaps.iter().any(|(_, remains)| remains.is_damaged()) {
+            true => Kind::Difference,
+            false => Kind::NotFound,
+        };
+        let list = |texts: &[String]| some_of(&Vec::from_iter(texts.iter().map(String::as_str)));
+        let message = format!(
+            "{} has no usable archive of {}",
+            describe(run),
+            list(&reasons)
+        );
+        let hint = match can_be_filled {
+            true => format!("to restore it with the nearest archives ({}), run `{SAME_COMMAND}{flags}`", list(&remedies)),
+            false => "there is no other archive of these collections; check the destination, or bring its files back".to_owned(),
+        };
+        Error::new(kind, message)
+            .with_kept("nothing was changed")
+            .with_hint(hint)
+    }
+}
+
+/// The last whole archive of a collection up to the end of the run, or else the first one after it.
+fn nearest(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
+    let holdings = choice.holdings;
+    let next = holdings
+        .runs
+        .iter()
+        .position(|it| it.started > run.started && it.member(name).is_some());
+    let is_in_time = |at: &usize| {
+        run.end
+            .is_none_or(|end| holdings.entry(*at).timestamp <= end.time)
+            && next.is_none_or(|next| holdings.timeline.is_before(*at, next))
+    };
+    let all = choice.archives_named(name);
+    let mut whole = all
+        .iter()
+        .copied()
+        .filter(|at| holdings.archives[*at].is_whole());
+    whole.clone().rfind(is_in_time).or(whole.next())
+}
+
+fn several_clusters(last: &str, other: &str) -> Error {
+    let message = format!("there are runs of several clusters: {last} and {other}");
+    Error::new(Kind::Usage, message).with_hint(choose_cluster(last, other))
+}
+
+fn several_selections(runs: &[&RunRecord]) -> Error {
+    let each = runs
+        .iter()
+        .map(|run| format!("{} (`{}`)", describe(run), run.selector));
+    let each: Vec<String> = each.collect();
+    let each: Vec<&str> = each.iter().map(String::as_str).collect();
+    let message = format!(
+        "the last runs have different collections: {}",
+        some_of(&each)
+    );
+    Error::new(Kind::Usage, message)
+        .with_hint("pass --run with an id, name the collections, or pass --all for all of them")
+}

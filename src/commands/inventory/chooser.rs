@@ -1,0 +1,112 @@
+//! What all forms of a restore by collection share: the question, the catalogue's choice, and the answer.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+
+use crate::catalog::{Choice, Holdings};
+use crate::commands::inventory::loss::Shrinkage;
+use crate::commands::inventory::replacement::Replacement;
+use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::{SAME_COMMAND, Scope, quoted};
+use crate::commands::session::Session;
+use crate::error::{Error, Kind};
+use crate::event::Event;
+use crate::model::Selector;
+
+/// Which state is wanted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum RestorePoint {
+    /// The last complete archive of each collection.
+    #[default]
+    Latest,
+    /// The run whose id starts like this, or `latest`.
+    Run(String),
+    /// The last run that has ended by this time.
+    At(Timestamp),
+    /// The last known state of one server, at this time if there is one.
+    Everything(Option<Timestamp>),
+}
+
+/// Which archives at a destination are wanted.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ArchiveChoice {
+    pub point: RestorePoint,
+    pub scope: Scope,
+    /// The server that is meant if `scope` names none and this one has archives.
+    pub own_server: Option<String>,
+    /// Names or patterns of collections that are left out.
+    pub exclude: Vec<String>,
+    /// Archives that take the place of the chosen ones of their collections.
+    pub replacements: Vec<PathBuf>,
+}
+
+/// The result of an [`ArchiveChoice`].
+#[derive(Debug, Default)]
+pub(crate) struct ChosenArchives {
+    /// One archive for each collection.
+    pub paths: Vec<PathBuf>,
+    /// Their collections, in the same order.
+    pub collections: Vec<String>,
+    /// The aliases of each archive that belong to another collection by now.
+    pub moved_aliases: BTreeMap<PathBuf, Vec<String>>,
+    /// The archives without objects that come after a loss.
+    pub emptied: Vec<Shrinkage>,
+    /// The collections that wait for a decision.
+    pub held: Vec<(String, Error)>,
+    /// Warnings with commands that the command line completes.
+    pub warnings: Vec<String>,
+}
+
+/// An archive for each collection.
+pub(super) type Paths = BTreeMap<String, PathBuf>;
+
+pub(super) struct Chooser<'a> {
+    pub session: &'a Session,
+    pub stock: &'a Stock,
+    /// What the destination held at the time `until`.
+    pub holdings: &'a Holdings,
+    pub until: Option<Timestamp>,
+    /// One for each server that may be meant.
+    pub choices: Vec<Choice<'a>>,
+    /// The server that the user has named.
+    pub server: Option<&'a str>,
+    pub selector: Selector,
+    pub replacements: Vec<Replacement>,
+}
+
+impl Chooser<'_> {
+    pub fn note(&self, text: &str) {
+        self.session.reporter.event(&Event::Note(text));
+    }
+
+    pub fn path(&self, place: usize) -> PathBuf {
+        self.stock.storage.path(&self.holdings.entry(place).file)
+    }
+
+    /// The archive of `--use-archive` for a collection with one of these names.
+    pub fn replacement<'n>(&self, mut names: impl Iterator<Item = &'n str>) -> Option<PathBuf> {
+        let found = names.find_map(|name| self.replacements.iter().rfind(|it| it.is_of(name)));
+        found.map(|it| it.path.clone())
+    }
+
+    /// The error if there is no archive to choose from.
+    pub fn nothing_before(&self) -> Option<Error> {
+        let message = format!("there is no run and no archive from before {}", self.until?);
+        let hint = "run `elysiactl backups ls` for a list of archives; its times are in UTC";
+        Some(Error::new(Kind::NotFound, message).with_hint(hint))
+    }
+}
+
+pub(super) fn choose_cluster(last: &str, other: &str) -> String {
+    format!(
+        "for the cluster that was backed up last, run `{SAME_COMMAND} --cluster-label {}`; for the other one, pass --cluster-label {}",
+        quoted(last),
+        quoted(other)
+    )
+}
+
+pub(super) fn nothing_selected() -> Error {
+    Error::new(Kind::NotFound, "--exclude leaves no collection")
+}

@@ -1,0 +1,192 @@
+//! `col restore --all`: the catalogue's choice for one server. A collection that needs a decision is held, and its error
+//! has both choices.
+
+use std::path::PathBuf;
+
+use crate::catalog::{Absence, Choice, Chosen, Obstacle};
+use crate::commands::inventory::chooser::{
+    Chooser, ChosenArchives, Paths, choose_cluster, nothing_selected,
+};
+use crate::commands::inventory::listing::none_at;
+use crate::commands::inventory::loss::Shrinkage;
+use crate::commands::inventory::{
+    SAME_COMMAND, SAME_SERVER, accept_command, describe, minute, quoted, use_archive,
+};
+use crate::count::{counted, some_of};
+use crate::error::{Error, Kind, Result};
+
+impl<'a> Chooser<'a> {
+    pub(super) fn everything(&self, result: &mut ChosenArchives) -> Result<Paths> {
+        let choice = self.only_choice()?;
+        let selected = Vec::from_iter(choice.selected(&self.selector).into_iter().map(|it| it.1));
+        if selected.is_empty() {
+            return Err(match choice.collections.is_empty() {
+                true => self
+                    .nothing_before()
+                    .unwrap_or_else(|| none_at(&*self.stock.storage)),
+                false => nothing_selected(),
+            });
+        }
+        let (mut paths, mut deleted, mut replaced) = (Paths::new(), Vec::new(), Vec::new());
+        for chosen in selected {
+            let (name, obstacle) = (chosen.collection, choice.obstacle(chosen));
+            if let Some((name, path)) = self.decision(chosen, obstacle) {
+                paths.insert(name, path);
+            } else if let Some(obstacle) = obstacle {
+                result
+                    .held
+                    .push((name.to_owned(), self.refusal(choice, chosen, obstacle)));
+            } else if let Some(place) = chosen.archive.filter(|_| chosen.is_restored()) {
+                if let Some(other) = chosen.needed_by {
+                    self.note(&format!("`{name}` is restored although it was deleted or replaced, because `{other}` refers to it"));
+                }
+                paths
+                    .entry(name.to_owned())
+                    .or_insert_with(|| self.path(place));
+            } else if matches!(chosen.absence, Some(Absence::Deleted { .. })) {
+                deleted.push(chosen);
+            } else if chosen.absence.is_some() {
+                replaced.push(chosen);
+            } else if !chosen.archives.is_empty() {
+                self.session.warn(&format!(
+                    "`{name}` is not restored: its archives hold only parts of it; `elysiactl backups ls` lists them"
+                ));
+            } else if let Some(run) = chosen.expected_by.map(|at| &self.holdings.runs[at]) {
+                self.session.warn(&format!(
+                    "`{name}` is not restored: {} names it, and it has no archive",
+                    describe(run)
+                ));
+            }
+        }
+        for (left_out, why) in [
+            (deleted, "deleted before a later backup"),
+            (replaced, "no longer behind the name by which it was saved"),
+        ] {
+            result
+                .warnings
+                .extend(self.not_restored(choice, &left_out, why));
+        }
+        if paths.is_empty() && result.held.is_empty() {
+            for warning in &result.warnings {
+                self.session.warn(&warning.replace(SAME_SERVER, ""));
+            }
+            let message = "no collection is left to restore";
+            return Err(Error::new(Kind::NotFound, message).with_kept("nothing was changed"));
+        }
+        let count = counted(paths.len() as u64, "collection");
+        let server = Some(choice.server).filter(|it| !it.is_empty());
+        let server = server.map(|it| format!(" of {it}")).unwrap_or_default();
+        let last = choice.collections.values().filter_map(|it| it.archive);
+        if let Some(last) = last.max_by_key(|at| self.holdings.timeline.order_across(*at)) {
+            let time = minute(self.holdings.entry(last).timestamp);
+            self.note(&format!(
+                "the backups up to {time} are used: {count}{server}"
+            ));
+        }
+        Ok(paths)
+    }
+
+    /// One source needs no flag.
+    fn only_choice(&self) -> Result<&Choice<'a>> {
+        let last = |choice: &Choice<'_>| {
+            let all = choice
+                .collections
+                .values()
+                .filter_map(|it| it.archives.last());
+            all.map(|at| self.holdings.timeline.order_across(*at)).max()
+        };
+        let mut all = Vec::from_iter(&self.choices);
+        all.sort_by_key(|it| std::cmp::Reverse(last(it)));
+        let names = Vec::from_iter(all.iter().map(|it| it.server));
+        match all[..] {
+            [only] => Ok(only),
+            [last, other, ..] => {
+                let message = format!(
+                    "there are archives of several clusters: {}",
+                    some_of(&names)
+                );
+                Err(Error::new(Kind::Usage, message)
+                    .with_kept("nothing was changed")
+                    .with_hint(choose_cluster(last.server, other.server)))
+            }
+            [] => Err(none_at(&*self.stock.storage)),
+        }
+    }
+
+    /// The archive of `--use-archive`, with its collection. After a switch of an alias that can be another one.
+    fn decision(
+        &self,
+        chosen: &Chosen<'_>,
+        obstacle: Option<Obstacle>,
+    ) -> Option<(String, PathBuf)> {
+        let offered = match obstacle {
+            Some(Obstacle::Shrunk { intact, .. }) => Some(&self.holdings.entry(intact).seal),
+            _ => None,
+        };
+        let mut all = self.replacements.iter();
+        let found = all.find(|it| {
+            it.entry.collection == chosen.collection || Some(&it.entry.seal) == offered
+        })?;
+        Some((found.entry.collection.clone(), found.path.clone()))
+    }
+
+    fn refusal(&self, choice: &Choice<'_>, chosen: &Chosen<'_>, obstacle: Obstacle) -> Error {
+        let (holdings, name) = (self.holdings, chosen.collection);
+        let take = |at: usize| format!("`{SAME_COMMAND}{}`", use_archive(&self.path(at)));
+        let without = format!("`{SAME_COMMAND} --exclude {}`", quoted(name));
+        let error = match obstacle {
+            Obstacle::Shrunk { intact, chosen } => {
+                let losses = holdings.losses.before(chosen);
+                let loss = losses
+                    .iter()
+                    .find(|it| it.before == intact)
+                    .or(losses.last());
+                let shrinkage = loss.map(|it| Shrinkage::before(holdings, *it, chosen).to_string());
+                let [before, after] = [intact, chosen].map(|at| {
+                    let entry = holdings.entry(at);
+                    format!(
+                        "the {} of {}",
+                        counted(entry.object_count, "object"),
+                        minute(entry.timestamp)
+                    )
+                });
+                let message = format!(
+                    "{}; nobody has accepted this loss",
+                    shrinkage.unwrap_or_default()
+                );
+                Error::new(Kind::Declined, message).with_hint(format!(
+                    "to restore {before}, run {}; to restore {after}, run {}",
+                    take(intact),
+                    take(chosen)
+                ))
+            }
+            Obstacle::Deleted(last) => {
+                let (entry, all) = (holdings.entry(last), choice.lost_with(last));
+                let all = all
+                    .iter()
+                    .filter(|at| self.selector.selects(&holdings.entry(**at).collection));
+                let flags: String = all.map(|at| use_archive(&self.path(*at))).collect();
+                let message = format!(
+                    "`{name}` had {} and was deleted when half of the server's objects or more were lost; nobody has accepted this loss",
+                    counted(entry.object_count, "object")
+                );
+                Error::new(Kind::Declined, message).with_hint(format!(
+                    "to bring back what was deleted, run `{SAME_COMMAND}{flags}`; if it was deleted on purpose, run `{}`",
+                    accept_command(&*self.stock.storage, entry)
+                ))
+            }
+            Obstacle::Refused(_) | Obstacle::NoArchive => {
+                let newer = chosen
+                    .archive
+                    .map(|at| self.stock.check_newer(choice, chosen, at));
+                match newer.unwrap_or_else(|| self.stock.check_readable(holdings, chosen)) {
+                    Err(error) if error.kind() != Kind::Difference => error,
+                    Err(error) => error.with_hint(format!("bring its files back, or run {without}")),
+                    Ok(()) => Error::new(Kind::NotFound, format!("there is no complete archive of `{name}`"))
+                        .with_hint(format!("`elysiactl backups ls` lists what is left of it; to do without it, run {without}")),
+                }
+            }
+        };
+        error.with_kept(format!("`{name}` was not restored"))
+    }
+}

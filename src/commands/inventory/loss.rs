@@ -1,0 +1,145 @@
+//! Tells of the losses that the catalogue finds, and records that one is accepted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+
+use crate::catalog::{self, Entry, Holdings, OpenLoss, accepted_key, is_loss, split_name};
+use crate::commands::inventory::earlier::folder_of;
+use crate::commands::inventory::history::GroupHistory;
+use crate::commands::inventory::listing::Listing;
+use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::use_archive;
+use crate::commands::session::Session;
+use crate::count::{counted, grouped};
+use crate::error::Result;
+use crate::storage::{self, Storage};
+
+/// An archive with at most half of the objects of an earlier one.
+#[derive(Clone, Debug)]
+pub(crate) struct Shrinkage {
+    pub later: Entry,
+    pub earlier: Entry,
+}
+
+impl Shrinkage {
+    pub(in crate::commands) fn of(holdings: &Holdings, loss: OpenLoss) -> Self {
+        Shrinkage {
+            later: holdings.entry(loss.proof).clone(),
+            earlier: holdings.entry(loss.before).clone(),
+        }
+    }
+
+    /// Shown by the archive `taken`, unless the collection has grown again.
+    pub(super) fn before(holdings: &Holdings, mut loss: OpenLoss, taken: usize) -> Self {
+        let count = |at: usize| holdings.entry(at).object_count;
+        if is_loss(count(loss.before), count(taken)) {
+            loss.proof = taken;
+        }
+        Shrinkage::of(holdings, loss)
+    }
+}
+
+impl fmt::Display for Shrinkage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Shrinkage { later, earlier } = self;
+        write!(
+            f,
+            "`{}` has shrunk: `{}` holds {}, and the earlier `{}` holds {}",
+            later.alias().unwrap_or(&later.collection),
+            later.file,
+            counted(later.object_count, "object"),
+            earlier.file,
+            grouped(earlier.object_count)
+        )
+    }
+}
+
+/// Warns of each open loss that this archive comes after.
+pub(super) fn warn_before(
+    session: &Session,
+    storage: &dyn Storage,
+    holdings: &Holdings,
+    taken: usize,
+) {
+    for loss in holdings.losses.before(taken) {
+        let shrinkage = Shrinkage::before(holdings, loss, taken);
+        let flag = use_archive(&storage.path(&shrinkage.earlier.file));
+        session.warn(&format!("{shrinkage}; to restore that one, pass{flag}"));
+    }
+}
+
+/// The same for archives that are named by their paths. What cannot be read is no reason for a warning.
+pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
+    let mut folders: BTreeMap<&Path, BTreeSet<&str>> = BTreeMap::new();
+    for path in archives {
+        let name = path.file_name().and_then(|it| it.to_str());
+        folders.entry(folder_of(path)).or_default().extend(name);
+    }
+    for (folder, files) in folders {
+        let collections =
+            BTreeSet::from_iter(files.iter().filter_map(|it| Some(split_name(it)?.0)));
+        let is_related = |name: &str| split_name(name).is_some_and(|it| collections.contains(it.0));
+        // A warning is not worth a long wait.
+        let Ok(storage) = storage::open(folder, &session.hurried().context().policy) else {
+            continue;
+        };
+        let names = BTreeMap::from_iter(storage.list("").unwrap_or_default());
+        if names
+            .keys()
+            .all(|it| !is_related(it) || files.contains(it.as_str()))
+        {
+            continue;
+        }
+        let Ok(listing) = Listing::among(&storage, names, &[], is_related) else {
+            continue;
+        };
+        let Stock { holdings, .. } = Stock::of(storage.clone(), listing, Vec::new());
+        for place in 0..holdings.archives.len() {
+            if files.contains(holdings.entry(place).file.as_str()) {
+                warn_before(session, &*storage, &holdings, place);
+            }
+        }
+    }
+}
+
+/// `backups prune --accept-loss`: leaves these archives to the policy of later prunes. Returns their names.
+pub(crate) fn accept_losses(
+    session: &Session,
+    from: &Path,
+    wanted: &[String],
+) -> Result<Vec<String>> {
+    let mut stock = Stock::read(session, from)?;
+    let find = |wanted: &String| Ok(stock.find(session, wanted)?.entry.file.clone());
+    let files = wanted.iter().map(find).collect::<Result<Vec<String>>>()?;
+    if session.is_dry_run {
+        return Ok(files);
+    }
+    stock.listing.file_under_aliases(&[]);
+    let (
+        Stock {
+            storage,
+            listing,
+            holdings,
+        },
+        now,
+    ) = (&stock, Timestamp::now());
+    let groups = GroupHistory::all(listing, &**storage, now);
+    let choices = catalog::choose_each(holdings);
+    for file in &files {
+        let named = catalog::find(holdings, file)?;
+        let mut places = holdings.losses.substitutes(named);
+        places.extend(choices.iter().flat_map(|it| it.lost_with(named)));
+        let mut others = BTreeSet::from_iter(places.into_iter().map(|at| &holdings.entry(at).file));
+        let of_source = groups.iter().flat_map(|it| it.ending_with(file));
+        others.extend(of_source.map(|at| &listing.archives[at].entry.file));
+        others.remove(file);
+        // The named one comes last, so that an interrupted command can be repeated.
+        for file in others.into_iter().chain([file]) {
+            storage.put(&accepted_key(file), format!("{now}\n").as_bytes())?;
+        }
+    }
+    Ok(files)
+}

@@ -1,0 +1,161 @@
+//! What every form of a restore says about the archives that it takes: newer ones, losses, and what is left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::catalog::{Absence, Choice, Chosen, InactiveTenants};
+use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
+use crate::commands::inventory::loss::{Shrinkage, warn_before};
+use crate::commands::inventory::stock::passed_over;
+use crate::commands::inventory::{SAME_SERVER, quoted, quoted_path};
+use crate::count::{counted, grouped, some_of};
+
+/// The number of collections whose newer archives get a warning each.
+const MOST_NAMED: usize = 10;
+
+impl Chooser<'_> {
+    /// Warns, and adds what the restore must know. An alias that has moved is withheld if its new collection is
+    /// restored, too; with `is_everything` and from a deleted collection, in any case.
+    pub(super) fn remark_on(&self, result: &mut ChosenArchives, is_everything: bool) {
+        let (holdings, paths) = (self.holdings, BTreeSet::from_iter(&result.paths));
+        let files = BTreeSet::from_iter(paths.iter().filter_map(|it| it.file_name()?.to_str()));
+        let mut taken = BTreeMap::new();
+        for (place, it) in holdings.archives.iter().enumerate() {
+            if files.contains(it.entry.file.as_str()) && paths.contains(&self.path(place)) {
+                taken.insert(it.entry.collection.as_str(), place);
+            }
+        }
+        let mut passed = Vec::new();
+        for (&name, &place) in &taken {
+            let (entry, path) = (holdings.entry(place), self.path(place));
+            let own = self
+                .choices
+                .iter()
+                .find(|it| ["", it.server].contains(&entry.cluster.as_str()));
+            let Some((choice, chosen)) = own.and_then(|it| Some((it, it.collections.get(name)?)))
+            else {
+                continue;
+            };
+            passed.extend(passed_over(choice, chosen, place));
+            warn_before(self.session, &*self.stock.storage, holdings, place);
+            self.warn_of_inactive(chosen, place);
+            let is_typed = self.replacements.iter().any(|it| it.path == path);
+            if let Some(intact) = holdings
+                .losses
+                .last_intact(place)
+                .filter(|_| entry.object_count == 0)
+            {
+                result.emptied.push(Shrinkage {
+                    later: entry.clone(),
+                    earlier: holdings.entry(intact).clone(),
+                });
+            }
+            let mut moved = choice.moved_aliases(place);
+            let is_outdated = !is_typed && (is_everything || chosen.absence.is_some());
+            moved.retain(|it| is_outdated || taken.contains_key(it.1));
+            for (alias, owner) in &moved {
+                self.note(&format!(
+                    "`{name}` does not get alias `{alias}`, which has moved to `{owner}`"
+                ));
+            }
+            let moved = moved.into_iter().map(|it| it.0.to_owned());
+            result.moved_aliases.insert(path, moved.collect());
+        }
+        passed
+            .iter()
+            .take(MOST_NAMED)
+            .for_each(|it| self.session.warn(it));
+        if let Some(more @ 1..) = passed.len().checked_sub(MOST_NAMED) {
+            let more = grouped(more as u64);
+            self.session.warn(&format!(
+                "newer archives of {more} more collections are passed over"
+            ));
+        }
+        self.warn_of_mixed(&taken);
+    }
+
+    fn warn_of_inactive(&self, chosen: &Chosen<'_>, place: usize) {
+        let holdings = self.holdings;
+        if holdings.archives[place].inactive == InactiveTenants::LeftOut {
+            let whole = chosen.last_whole.map(|at| &holdings.entry(at).file);
+            let whole = whole.map(|it| format!("; `{it}` is the last archive with all tenants"));
+            self.session.warn(&format!(
+                "`{}` lacks the tenants that were inactive during its backup{}",
+                holdings.entry(place).file,
+                whole.unwrap_or_default()
+            ));
+        }
+    }
+
+    fn warn_of_mixed(&self, taken: &BTreeMap<&str, usize>) {
+        let (holdings, mut mixed) = (self.holdings, BTreeSet::new());
+        for (&name, &place) in taken {
+            let run = holdings.timeline.run_of(place);
+            for target in holdings.archives[place]
+                .references()
+                .filter(|it| *it != name)
+            {
+                let other = taken.get(target).map(|at| holdings.timeline.run_of(*at));
+                if other.is_some_and(|other| run.is_none() || other != run) {
+                    mixed.extend([name, target]);
+                }
+            }
+        }
+        if !mixed.is_empty() {
+            self.session.warn(&format!(
+                "these collections refer to each other, and their archives are not from one run, so a reference may lead to a missing object: {}",
+                some_of(&Vec::from_iter(mixed))
+            ));
+        }
+    }
+
+    /// The warning for collections that are left out for one reason, with the command that brings them back.
+    pub(super) fn not_restored(
+        &self,
+        choice: &Choice<'_>,
+        all: &[&Chosen<'_>],
+        why: &str,
+    ) -> Option<String> {
+        let all = Vec::from_iter(all.iter().filter_map(|it| Some((*it, it.archive?))));
+        let described = Vec::from_iter(all.iter().map(|(chosen, at)| {
+            let objects = counted(self.holdings.entry(*at).object_count, "object");
+            format!("`{}` ({objects})", chosen.collection)
+        }));
+        let is_latest = |(chosen, at): &(&Chosen<'_>, usize)| {
+            let named = choice.named(chosen.collection);
+            self.until.is_none() && named.and_then(Chosen::latest) == Some(*at)
+        };
+        let words: String = if all.iter().all(is_latest) {
+            let names: String = all
+                .iter()
+                .map(|it| format!(" {}", it.0.collection))
+                .collect();
+            let from = quoted_path(&self.stock.storage.path(""));
+            let label = (self.holdings.servers().len() > 1)
+                .then(|| format!(" --cluster-label {}", quoted(choice.server)));
+            format!(
+                " --latest{names} --from {from}{}",
+                label.unwrap_or_default()
+            )
+        } else {
+            all.iter()
+                .map(|it| format!(" {}", quoted_path(&self.path(it.1))))
+                .collect()
+        };
+        let is_loss = |(chosen, at): &(&Chosen<'_>, usize)| {
+            matches!(chosen.absence, Some(Absence::Deleted { is_loss: true, .. }))
+                && !self.holdings.archives[*at].is_accepted
+        };
+        let loss = match all.iter().any(is_loss) {
+            true => {
+                "; half of the server's objects or more were lost, and nobody has accepted this loss"
+            }
+            false => "",
+        };
+        let described = Vec::from_iter(described.iter().map(String::as_str));
+        let them = if all.len() == 1 { "it" } else { "them" };
+        (!all.is_empty()).then(|| format!(
+            "not restored, because {why}: {}{loss}; to restore {them}, too, run `elysiactl col restore{words} --verify{SAME_SERVER}`",
+            some_of(&described)
+        ))
+    }
+}

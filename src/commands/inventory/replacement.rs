@@ -1,0 +1,68 @@
+//! `--use-archive`: archives that take the place of the chosen ones of their collections.
+
+use std::path::{Path, PathBuf};
+
+use crate::catalog::Entry;
+use crate::commands::inventory::archived::{entry_at, stamp_of};
+use crate::commands::inventory::earlier::folder_of;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::storage;
+
+pub(super) struct Replacement {
+    pub entry: Entry,
+    pub path: PathBuf,
+}
+
+impl Replacement {
+    /// Of two archives of a collection, the second one counts.
+    pub fn all(session: &Session, paths: &[PathBuf]) -> Result<Vec<Self>> {
+        let mut all: Vec<Self> = Vec::new();
+        for path in paths {
+            let entry = entry_of(session, path)?;
+            all.retain(|it| it.entry.collection != entry.collection);
+            let path = path.clone();
+            all.push(Replacement { entry, path });
+        }
+        Ok(all)
+    }
+
+    /// True if it is an archive of this collection, or was saved by this alias.
+    pub fn is_of(&self, name: &str) -> bool {
+        self.entry.collection == name || self.entry.alias() == Some(name)
+    }
+
+    pub fn not_restored(&self) -> Error {
+        let name = &self.entry.collection;
+        let message = format!("--use-archive: `{name}` is not among the restored collections");
+        Error::new(Kind::Usage, message).with_kept("nothing was changed")
+    }
+}
+
+fn entry_of(session: &Session, path: &Path) -> Result<Entry> {
+    let storage = storage::open(folder_of(path), &session.context().policy)?;
+    entry_at(&storage, path)
+}
+
+/// Puts each of the `replacements` in the place of the archive of its collection.
+pub(crate) fn replace_archives(
+    session: &Session,
+    mut archives: Vec<&mut PathBuf>,
+    replacements: &[PathBuf],
+) -> Result<()> {
+    for replacement in Replacement::all(session, replacements)? {
+        let collection = &replacement.entry.collection;
+        let holds_it = |path: &Path| match entry_of(session, path) {
+            Ok(found) => found.collection == *collection,
+            // It is damaged or gone, so that only its name tells.
+            Err(_) => {
+                let name = path.file_name().unwrap_or_default().to_string_lossy();
+                stamp_of(&name, collection).is_some()
+            }
+        };
+        let place = archives.iter_mut().find(|path| holds_it(path));
+        let place = place.ok_or_else(|| replacement.not_restored())?;
+        **place = replacement.path;
+    }
+    Ok(())
+}

@@ -1,0 +1,318 @@
+//! Reads a destination into the holdings that the catalogue decides on, and finds the archives that a user names.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::archive::encryption::keyring;
+use crate::archive::{Archive, short_name};
+use crate::catalog::{
+    self, Choice, Chosen, Condition, Entry, Holding, Holdings, RunRecord, accepted_key,
+};
+use crate::commands::inventory::archived::{Archived, Status, inactive_tenants, links};
+use crate::commands::inventory::listing::{Listing, in_parallel, no_archive_of, none_at};
+use crate::commands::inventory::runs::{Runs, attributed};
+use crate::commands::inventory::{accept_command, open, quoted};
+use crate::commands::session::Session;
+use crate::count::some_of;
+use crate::error::{Error, Kind, Result};
+use crate::model::Selector;
+use crate::storage::Storage;
+
+/// A destination. The archives of the listing have the same places in the holdings; the unreadable ones follow.
+pub(in crate::commands) struct Stock {
+    pub storage: Arc<dyn Storage>,
+    pub listing: Listing,
+    pub holdings: Holdings,
+}
+
+impl Stock {
+    pub fn read(session: &Session, from: &Path) -> Result<Self> {
+        let storage = open(from, &session.context().policy)?;
+        // In this order: an archive is there before a record names it.
+        let Runs(runs) = Runs::read(session, &*storage, None)?;
+        let listing = Listing::read(&storage)?;
+        Ok(Stock::of(storage, listing, runs))
+    }
+
+    pub(super) fn of(storage: Arc<dyn Storage>, listing: Listing, runs: Vec<RunRecord>) -> Self {
+        let mut archives = Vec::from_iter(listing.archives.iter().map(|it| holding(&listing, it)));
+        archives.extend(attributed(unreadable(&listing), &runs));
+        Stock {
+            holdings: Holdings::new(archives, runs, Timestamp::now()),
+            storage,
+            listing,
+        }
+    }
+
+    /// Opens the archives of version 2.0 that may be chosen, because only that shows their aliases and references. One
+    /// that needs a key which was not passed stays as it is.
+    pub fn open_links(&mut self, until: Option<Timestamp>, is_wanted: impl Fn(&Entry) -> bool) {
+        let mut tried = BTreeSet::new();
+        // References can lead the choice to another archive.
+        for _ in 0..2 {
+            let then = until.map(|time| self.holdings.as_of(time));
+            let choices = catalog::choose_each(then.as_ref().unwrap_or(&self.holdings));
+            let mut files = BTreeSet::new();
+            for choice in &choices {
+                let chosen = choice.collections.values().filter_map(|it| it.archive);
+                files.extend(chosen.map(|at| &choice.holdings.entry(at).file));
+            }
+            let holdings = &self.holdings;
+            let mut places = Vec::from_iter(0..holdings.archives.len());
+            places.retain(|at| {
+                let Holding { entry, links, .. } = &holdings.archives[*at];
+                let outline = self.listing.outlines.get(&entry.file);
+                let is_encrypted = outline.is_some_and(|it| it.features.encryption.is_some());
+                links.is_none()
+                    && files.contains(&entry.file)
+                    && is_wanted(entry)
+                    && (!is_encrypted || keyring::has_secrets())
+                    && tried.insert(*at)
+            });
+            if places.is_empty() {
+                return;
+            }
+            let look = |at: usize| {
+                let archive = Archive::open_in(self.storage.clone(), &holdings.entry(at).file);
+                archive.ok().map(|it| (links(&it), inactive_tenants(&it)))
+            };
+            for (nth, found) in in_parallel(&*self.storage, &places, look) {
+                let holding = &mut self.holdings.archives[places[nth]];
+                if let Some(found) = found {
+                    (holding.links, holding.inactive) = found;
+                }
+            }
+        }
+    }
+
+    /// The archives that a restore needs, each with the reason: what it would take, and what shows a loss.
+    pub(super) fn needed(&self) -> BTreeMap<String, String> {
+        let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
+        let file = |at: usize| holdings.entry(at).file.clone();
+        for choice in catalog::choose_each(holdings) {
+            let why = "a restore would take it";
+            needed.extend(choice.held().map(|at| (file(at), why.to_owned())));
+        }
+        let losses = holdings.losses.all();
+        for loss in &losses {
+            let why = format!("it shows the loss since `{}`", file(loss.before));
+            needed.insert(file(loss.proof), why);
+        }
+        for loss in &losses {
+            let accept = accept_command(&*self.storage, holdings.entry(loss.before));
+            let why = format!(
+                "half of its objects or more were lost after it; to let it go, run `{accept}`"
+            );
+            needed.insert(file(loss.before), why);
+        }
+        needed
+    }
+
+    /// Names the servers besides `own` that have archives here.
+    pub fn describe_others(&self, own: &str) -> Option<String> {
+        let clusters = self
+            .holdings
+            .archives
+            .iter()
+            .map(|it| it.entry.cluster.as_str());
+        let others = BTreeSet::from_iter(clusters.filter(|it| !["", own].contains(it)));
+        let first = quoted(others.first()?);
+        Some(format!(
+            "the archives of other clusters are neither counted nor deleted: {}; if this server has taken the place of one, adopt its archives with `--cluster-label {first}`, or with `cluster_label` in the profile",
+            some_of(&Vec::from_iter(others))
+        ))
+    }
+
+    /// The archive that a user names. Warns if `latest` passes over a newer one.
+    pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
+        let place = catalog::find(&self.holdings, wanted)?;
+        let entry = self.holdings.entry(place);
+        if wanted.starts_with("latest") && wanted != entry.file {
+            let choice = catalog::choose(&self.holdings, &entry.cluster);
+            if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
+                self.check_newer(&choice, chosen, place)?;
+                passed_over(&choice, chosen, place).inspect(|it| session.warn(it));
+            }
+        }
+        Ok(&self.listing.archives[place])
+    }
+
+    /// Refuses to pass over a newer archive that may be intact, because only this run cannot read it.
+    pub(super) fn check_newer(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &Chosen<'_>,
+        taken: usize,
+    ) -> Result<()> {
+        let (holdings, mut newer) = (
+            choice.holdings,
+            choice.newer(chosen, Some(taken)).into_iter(),
+        );
+        let refused = newer.find(|at| holdings.archives[*at].condition == Condition::Refused);
+        let Some(error) = refused.and_then(|at| self.error_of(holdings.entry(at))) else {
+            return Ok(());
+        };
+        let Entry { file, id, .. } = holdings.entry(taken);
+        let older = format!(
+            "to use the older `{file}`, name its id {id}, or pass --use-archive {id} with --latest or --all"
+        );
+        let hints: Vec<&str> = error.hint().into_iter().chain([older.as_str()]).collect();
+        Err(Error::new(error.kind(), error.message()).with_hint(hints.join("; ")))
+    }
+
+    /// Refuses a name or a pattern that matches no archive.
+    pub(super) fn check_names(&self, choices: &[Choice<'_>], names: &[String]) -> Result<()> {
+        let has_archives = |choice: &Choice<'_>, name: &String| {
+            let selector = Selector {
+                names: vec![name.clone()],
+                ..Selector::default()
+            };
+            choice.named(name).is_some_and(|it| !it.archives.is_empty())
+                || choice
+                    .selected(&selector)
+                    .iter()
+                    .any(|it| !it.1.archives.is_empty())
+        };
+        let unknown = names
+            .iter()
+            .find(|name| !choices.iter().any(|it| has_archives(it, name)));
+        unknown.map_or(Ok(()), |name| Err(no_archive_of(name)))
+    }
+
+    fn error_of(&self, entry: &Entry) -> Option<&Error> {
+        let mut all = self.listing.unreadable.iter();
+        all.find(|it| it.0 == entry.file).map(|it| &it.1)
+    }
+
+    /// Refuses a collection of which no archive can be opened: it would be left out without an error.
+    pub(super) fn check_readable(&self, holdings: &Holdings, chosen: &Chosen<'_>) -> Result<()> {
+        let mut all = chosen.archives.iter().map(|at| &holdings.archives[*at]);
+        if all.clone().any(Holding::is_opened) {
+            return Ok(());
+        }
+        let Some(error) = all.next_back().and_then(|it| self.error_of(&it.entry)) else {
+            return Ok(());
+        };
+        let message = format!("no archive of `{}` can be read", chosen.collection);
+        Err(match (error.kind(), error.hint()) {
+            // The store refuses an archive that may be intact.
+            (kind @ (Kind::SourceRefused | Kind::Unauthorised), Some(hint)) => {
+                Error::new(kind, format!("{message}: {error}")).with_hint(hint)
+            }
+            _ => Error::new(Kind::Difference, message)
+                .with_hint("back the collection up again, or name the other collections"),
+        })
+    }
+}
+
+fn holding(listing: &Listing, archived: &Archived) -> Holding {
+    let condition = match archived.status() {
+        Status::Verified | Status::Complete => Condition::Good,
+        Status::Incomplete => Condition::Incomplete,
+        Status::Bad => Condition::Damaged,
+    };
+    let mut holding = Holding::new(archived.entry.clone(), condition);
+    holding.is_accepted = listing
+        .names
+        .contains_key(&accepted_key(&holding.entry.file));
+    if let Some(origin) = listing.origins.get(&holding.entry.file) {
+        holding.finished = origin.finished.unwrap_or(holding.finished);
+        holding.traits.clone_from(&origin.traits);
+        holding.inactive = origin.inactive;
+        holding.links.clone_from(&origin.links);
+    }
+    holding
+}
+
+/// The archives that cannot be opened. Each belongs to the collection whose other archives have such names, and to their
+/// server if they have only one.
+fn unreadable(listing: &Listing) -> Vec<Holding> {
+    let mut known: BTreeMap<String, (&str, &str)> = BTreeMap::new();
+    let entries = listing.archives.iter().map(|it| &it.entry);
+    for entry in entries.filter(|_| !listing.unreadable.is_empty()) {
+        let own = (entry.collection.as_str(), entry.cluster.as_str());
+        let found = known.entry(short_name(&entry.collection)).or_insert(own);
+        if found.1 != own.1 {
+            found.1 = "";
+        }
+    }
+    let holding = |(file, error): &(String, Error)| {
+        let mut entry = Entry::of_name(file)?;
+        if let Some((collection, cluster)) = known.get(&entry.collection) {
+            (entry.collection, entry.cluster) = ((*collection).to_owned(), (*cluster).to_owned());
+        }
+        Some(match error.kind() {
+            Kind::Difference => Holding::new(entry, Condition::Unreadable),
+            _ => Holding::new(entry, Condition::Refused),
+        })
+    };
+    listing.unreadable.iter().filter_map(holding).collect()
+}
+
+/// The warning for an archive that is taken although there is a newer one.
+pub(super) fn passed_over(
+    choice: &Choice<'_>,
+    chosen: &Chosen<'_>,
+    taken: usize,
+) -> Option<String> {
+    let (holdings, all) = (choice.holdings, choice.newer(chosen, Some(taken)));
+    let is_sound =
+        |at: &&usize| holdings.archives[**at].is_usable() && !holdings.timeline.is_misdated(**at);
+    let place = *all.iter().find(is_sound).or(all.first())?;
+    let (file, newer) = (&holdings.entry(taken).file, &holdings.archives[place]);
+    let why = match (newer.condition, newer.entry.half_filled_by()) {
+        (Condition::Damaged | Condition::Unreadable, _) => "is damaged".to_owned(),
+        (Condition::Refused, _) => "cannot be read".to_owned(),
+        (_, Some(job)) => format!("was made while job {job} was still filling the collection"),
+        (Condition::Incomplete, _) => "is incomplete".to_owned(),
+        _ if holdings.timeline.is_misdated(place) => {
+            "is dated in the future; a clock is wrong".to_owned()
+        }
+        _ if !newer.is_whole() => format!("holds only a part: {}", newer.entry.selection),
+        _ => {
+            return Some(format!(
+                "`{file}` is used, although `{}` is newer",
+                newer.entry.file
+            ));
+        }
+    };
+    Some(format!(
+        "`{file}` is used, because the newer `{}` {why}",
+        newer.entry.file
+    ))
+}
+
+/// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
+pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
+    let stock = Stock::read(session, from)?;
+    stock.listing.warn(session);
+    if stock.listing.archives.is_empty() {
+        return Err(none_at(&*stock.storage));
+    }
+    let find = |wanted: &String| Ok(stock.storage.path(&stock.find(session, wanted)?.entry.file));
+    wanted.iter().map(find).collect()
+}
+
+/// The path of the archive at a destination with exactly this id or file name, or that `latest` means; `None` if there
+/// is none, because a collection may be meant.
+pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option<PathBuf>> {
+    let stock = Stock::read(session, from)?;
+    let is_latest = word == "latest" || word.starts_with("latest:");
+    let is_named = |it: &Archived| it.entry.id == word || it.entry.file == word;
+    if !is_latest && !stock.listing.archives.iter().any(is_named) {
+        return Ok(None);
+    }
+    let found = stock.find(session, word)?;
+    Ok(Some(stock.storage.path(&found.entry.file)))
+}
+
+/// An archive as a user names it, and its path.
+pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
+    let stock = Stock::read(session, from)?;
+    stock.listing.warn(session);
+    let found = stock.find(session, wanted)?;
+    Ok((found.clone(), stock.storage.path(&found.entry.file)))
+}

@@ -1,0 +1,32 @@
+//! Earlier releases gave the backups of a profile no label. Their unfinished ones are found only without it.
+
+use crate::commands::request::{Request, Work};
+use crate::commands::run::state::{RunState, RunStatus};
+use crate::error::Result;
+use crate::job::{Identity, JobKind};
+use crate::journal::StateDir;
+
+/// True if a backup of this server without a label is unfinished.
+pub(crate) fn has_unlabelled_backup(jobs: &StateDir, address: &str) -> Result<bool> {
+    let listed = jobs.unsettled_jobs()?;
+    let has_job = listed.iter().flat_map(|it| &it.state).any(|job| {
+        let identity = &job.spec.identity;
+        !job.is_done
+            && identity.kind == JobKind::Backup
+            && job.address.as_deref() == Some(address)
+            && identity.setting(Identity::CLUSTER_LABEL).is_none()
+    });
+    let is_unlabelled = |run: &RunState| {
+        let request = Request::load(&jobs.run_folder(&run.id), |name| {
+            jobs.read_of_run(&run.id, name)
+        });
+        matches!(request, Ok(Some(Request { work: Work::Backup(all), .. })) if all.iter().all(|it| it.labels.cluster.is_empty()))
+    };
+    let is_open =
+        |run: &&RunState| run.address == address && run.status(&listed) == RunStatus::Unfinished;
+    Ok(has_job
+        || RunState::all(jobs)?
+            .iter()
+            .filter(is_open)
+            .any(is_unlabelled))
+}

@@ -1,0 +1,128 @@
+//! What a restore of everything would lack or refuse, although every backup has succeeded.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::RemedyWords;
+use super::finding::{Finding, few};
+use super::scene::Scene;
+use crate::catalog::Obstacle;
+use crate::commands::inventory::quoted;
+
+impl Scene<'_> {
+    /// The command that saves these collections once.
+    fn backup_of(&self, names: &[&str]) -> String {
+        let RemedyWords {
+            profile,
+            server,
+            label,
+            output,
+            ..
+        } = &self.request.words;
+        format!(
+            "elysiactl col backup {}{output}{profile}{server}{label}",
+            names.join(" ")
+        )
+    }
+
+    /// `expected` are the collections that have a finding of their own if they lack an archive.
+    pub fn obstacles(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
+        let (mut findings, mut targets) = (Vec::new(), BTreeMap::new());
+        for chosen in self.restored() {
+            let name = chosen.collection;
+            let lacking = chosen.lacks.iter().filter(|it| !expected.contains(**it));
+            targets.extend(lacking.map(|target| (*target, name)));
+            let (message, remedy) = match self.choice.obstacle(chosen) {
+                Some(Obstacle::Refused(at)) => (
+                    format!(
+                        "the newest archive of `{name}` cannot be read: `{}`",
+                        self.entry(at).file
+                    ),
+                    "check the access to it; if a later release has written it, upgrade this one"
+                        .to_owned(),
+                ),
+                Some(Obstacle::NoArchive)
+                    if !expected.contains(name) && !self.is_unfinished(name) =>
+                {
+                    let RemedyWords { profile, from, .. } = &self.request.words;
+                    let remedy = match self.server.is_none_or(|it| it.has(name)) {
+                        true => format!("`{}`", self.backup_of(&[name])),
+                        false if chosen.archives.is_empty() => format!(
+                            "if it was deleted on purpose, run `{} --exclude {name}` once",
+                            self.backup_command()
+                        ),
+                        false => format!(
+                            "if it was deleted on purpose, delete its archives with `elysiactl backups prune {name} --retire{profile}{from}`"
+                        ),
+                    };
+                    (
+                        format!(
+                            "a restore of everything would fail: `{name}` has no complete archive"
+                        ),
+                        remedy,
+                    )
+                }
+                _ => continue,
+            };
+            findings.push(Finding::problem("backups", message, remedy).about(&[name]));
+        }
+        for (target, name) in targets {
+            let message = format!(
+                "`{name}` cannot be restored: it refers to `{target}`, which has no archive"
+            );
+            let remedy = match self.server.is_none_or(|it| it.has(target)) {
+                true => format!(
+                    "`{}`, and add it to the nightly backup",
+                    self.backup_of(&[target])
+                ),
+                false => format!(
+                    "create `{target}` again and back it up; or restore `{name}` with --skip-references"
+                ),
+            };
+            findings.push(Finding::problem("backups", message, remedy).about(&[name, target]));
+        }
+        for group in &self.choice.mixed {
+            let message = format!(
+                "they refer to each other, and are not saved by one run: {}",
+                few(group)
+            );
+            findings.push(Finding::note("backups", message).about(group));
+        }
+        findings
+    }
+
+    /// The saved collections that applications have left, because their alias leads to one that is not saved.
+    pub fn abandoned(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
+        let Some(server) = self.server else {
+            return Vec::new();
+        };
+        let archives = &self.choice.holdings.archives;
+        let switched = self.past.switched.iter();
+        let mut had = BTreeSet::from_iter(switched.map(|it| (it.0.as_str(), it.1.as_str())));
+        for chosen in self.choice.collections.values() {
+            let aliases = chosen
+                .archives
+                .iter()
+                .flat_map(|at| archives[*at].aliases());
+            had.extend(aliases.map(|alias| (alias, chosen.collection)));
+        }
+        let is_saved = |name: &str| {
+            let newest = self.choice.collections.get(name).and_then(|it| it.newest);
+            expected.contains(name)
+                || newest.is_some_and(|at| self.request.is_recent(self.entry(at).timestamp))
+        };
+        let judge = |(alias, old): (&str, &str)| {
+            let new = server.aliases.get(alias)?;
+            let is_left = expected.contains(old) && !expected.contains(alias) && !is_saved(new);
+            let message = format!(
+                "the backups save `{old}`, but alias `{alias}` leads to `{new}`, which they do not save"
+            );
+            let remedy = format!(
+                "`{}`, and let the nightly backup name {} in the place of `{old}`",
+                self.backup_of(&[alias]),
+                quoted(alias)
+            );
+            is_left.then(|| Finding::problem("backups", message, remedy).about(&[old, new]))
+        };
+        had.into_iter().filter_map(judge).collect()
+    }
+}

@@ -1,0 +1,147 @@
+//! `status` predicts the restore of everything, and its fixes do no harm.
+
+use elysiactl::sandbox::sample_id;
+use serde_json::Value;
+use support::program::{Moment, World};
+
+use super::shop::{
+    NIGHT, column, contents, counts, follow, lines, new_machine, plain, shop, write_profiles,
+};
+
+#[track_caller]
+fn problems(world: &World) -> Vec<Value> {
+    let mut all = lines(world, "status", "finding", 13);
+    all.retain(|it| it["is_problem"] == true);
+    all
+}
+
+/// Runs the first command of the first problem.
+#[track_caller]
+fn fix(world: &World, flags: &str) {
+    follow(
+        world,
+        problems(world)[0]["remedy"].as_str().unwrap(),
+        0,
+        flags,
+    )
+    .with(0);
+}
+
+fn saved(world: World, keys: &str) -> World {
+    write_profiles(&world, &[("default", &world, keys)]);
+    world.run("col backup").with(0);
+    world
+}
+
+#[test]
+fn emptied_tenants_are_a_loss_also_beside_inactive_ones() {
+    let world = saved(shop(), "activate_tenants = true");
+    world.run("status").with(0);
+    for at in [0, 2, 4, 6] {
+        world
+            .store()
+            .put("Order", "east", sample_id("Order", 1, at), None);
+    }
+    assert_eq!(
+        column(&problems(&world), "message"),
+        "`Order` has 4 objects, and its last archive 8"
+    );
+}
+
+#[test]
+fn only_the_deletion_of_half_the_objects_is_a_problem() {
+    let world = plain(&["A", "B"]);
+    world.store().fill("Big", 200, 4, 1);
+    let world = saved(world, "");
+    world.run("col rm A --force").with(0);
+    world.run("status").with(0);
+    world.run("col backup").with(0);
+    for is_backed_up in [false, true] {
+        world.run("col rm Big --force").with(0);
+        if is_backed_up {
+            world.run("col backup").with(0);
+        }
+        fix(&world, "");
+        assert_eq!(counts(&world), "B=10 Big=200");
+    }
+}
+
+#[test]
+fn a_backup_that_skips_inactive_tenants_is_good() {
+    let world = saved(shop(), "skip_inactive = true");
+    world.run("status").with(0);
+    world.run("backups check").with(0);
+    let new = new_machine(&world);
+    new.run("col restore --all --from out").with(0);
+    assert_eq!(counts(&new), "Customer=4 Note=10 Order=4");
+}
+
+#[test]
+fn a_reference_to_an_unsaved_collection_is_a_problem() {
+    let world = saved(shop(), "activate_tenants = true\ncollections = ['Order']");
+    fix(&world, "");
+    world.run("status").with(0);
+    new_machine(&world)
+        .run("col restore --all --from out")
+        .with(0);
+}
+
+#[test]
+fn a_profile_that_saves_an_abandoned_collection_is_a_problem() {
+    let world = plain(&["V1"]);
+    world.store().add_alias("Shop", "V1");
+    let world = saved(world, "collections = ['V1']\nkeep_last = 1");
+    world
+        .run("col restore --latest V1 --name V2 --switch-alias Shop --force")
+        .with(0);
+    world.run("col backup").with(0);
+    assert!(column(&problems(&world), "message").contains("alias `Shop` leads to `V2`"));
+    saved(world, "collections = ['Shop']").run("status").with(0);
+}
+
+#[test]
+fn after_a_killed_restore_the_only_problem_is_the_job() {
+    let world = saved(plain(&["A", "B", "C"]), "");
+    let before = contents(&world);
+    world.run("col rm A B C --force").with(0);
+    world.run_killed(
+        "col restore --all --batch-size 2",
+        1,
+        ("POST", "/v1/batch/objects"),
+        Moment::After,
+    );
+    assert_eq!(column(&problems(&world), "topic"), "jobs");
+    fix(&world, "");
+    assert_eq!(contents(&world), before);
+    world.run("status").with(0);
+}
+
+#[test]
+fn no_fix_brings_back_the_import_that_a_replace_has_undone() {
+    let world = saved(plain(&["Leaf"]), "");
+    let good = world.archives("out").remove(0);
+    world.store().fill("Leaf", 30, 4, 2);
+    world.run("col backup").with(0);
+    world
+        .run(&format!("col restore {good} --replace --force"))
+        .with(0);
+    fix(&world, "");
+    fix(&world, "");
+    world.run("status").with(0);
+    assert_eq!(counts(&world), "Leaf=10");
+}
+
+#[test]
+fn on_an_empty_server_the_fix_restores_the_last_state() {
+    let world = plain(&["Other", "V1", "V2"]);
+    world.store().add_alias("Shop", "V1");
+    let world = saved(world, "");
+    world.store().add_alias("Shop", "V2");
+    world.run("col rm V1 --force").with(0);
+    world.run(NIGHT).with(0);
+    let before = contents(&world);
+    world.run("col rm Other V2 --force").with(0);
+    fix(&world, "");
+    assert_eq!(contents(&world), before);
+    world.run("status").with(0);
+}

@@ -1,0 +1,215 @@
+//! Weeks of backups end with the loss of the server at a random moment. If `status` has no problem, `col restore --all`
+//! brings back what the last backups saved. Otherwise its fixes lose nothing, and lead there.
+
+use std::collections::BTreeMap;
+
+use elysiactl::sandbox::{Settings, sample_id};
+use serde_json::Value;
+use support::program::{Ended, Moment, World, start};
+use support::sample;
+
+const NAMES: [&str; 4] = ["Big", "Small", "V1", "V2"];
+
+/// The objects and the aliases of a collection.
+type Saved = (String, Vec<String>);
+
+struct Site {
+    world: World,
+    dice: fastrand::Rng,
+    /// What the last backup of each collection has seen, unless a later one has found it gone.
+    saved: BTreeMap<String, Saved>,
+    /// The profile's list; empty for all.
+    listed: Vec<&'static str>,
+    story: Vec<String>,
+}
+
+fn state(world: &World, name: &str) -> Saved {
+    let aliases = world
+        .store()
+        .aliases()
+        .into_iter()
+        .filter(|it| it.1 == name);
+    (
+        format!("{:?}", world.store().dump(name)),
+        aliases.map(|it| it.0).collect(),
+    )
+}
+
+impl Site {
+    fn new(seed: u64) -> Self {
+        let world = World::new(Settings::default());
+        for (name, count) in [("Big", 40), ("Small", 3), ("V1", 10)] {
+            world.store().fill(name, count, 4, 0);
+        }
+        world.store().add_alias("Shop", "V1");
+        let mut site = Site {
+            world,
+            dice: fastrand::Rng::with_seed(seed),
+            saved: BTreeMap::new(),
+            listed: Vec::new(),
+            story: vec![format!("seed {seed}")],
+        };
+        site.write_profile();
+        site.run("col backup");
+        site
+    }
+
+    fn write_profile(&self) {
+        let (url, out) = (self.world.sandbox.url(), self.world.at("out"));
+        let list = match self.listed.is_empty() {
+            true => String::new(),
+            false => format!("collections = {:?}", self.listed),
+        };
+        let text = format!(
+            "[profile.default]\nurl = '{url}'\n[profile.default.backup]\noutput = '{out}'\nverify = true\nresume = true\nkeep_last = 1\n{list}"
+        );
+        std::fs::create_dir_all(self.world.at("config/elysiactl")).unwrap();
+        std::fs::write(self.world.at("config/elysiactl/config.toml"), text).unwrap();
+    }
+
+    /// Runs a command, and notes what a backup has saved.
+    fn run(&mut self, words: &str) -> Ended {
+        let (before, mut command) = (self.world.archives("out"), self.world.command(""));
+        command.args(shlex::split(words).unwrap());
+        let ended = start(command).wait();
+        self.story.push(format!("{words}: {:?}", ended.code));
+        let mut new = self.world.archives("out");
+        new.retain(|it| !before.contains(it));
+        for name in NAMES {
+            if new.iter().any(|it| it.starts_with(name))
+                && !ended
+                    .stderr
+                    .contains(&format!("`{name}` may be incomplete"))
+            {
+                self.saved.insert(name.to_owned(), state(&self.world, name));
+            } else if !self.has(name) && !new.is_empty() {
+                self.saved.remove(name);
+            }
+        }
+        ended
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.world.store().definition(name).is_some()
+    }
+
+    fn day(&mut self, number: u64) {
+        let (name, kind) = (self.dice.choice(NAMES).unwrap(), self.dice.u8(..12));
+        let store = self.world.store().clone();
+        let behind = store.aliases()["Shop"].clone();
+        self.story.push(format!("event {kind} of {name}"));
+        match kind {
+            0 | 1 if self.has(name) => store.fill(name, 2, 4, number),
+            2 if self.has(name) => {
+                (0..30).for_each(|at| store.put(name, "", sample_id(name, 0, at), None))
+            }
+            3 if name != behind => drop(self.run(&format!("col rm {name} --force"))),
+            4 => {
+                let next = if behind == "V1" { "V2" } else { "V1" };
+                store.fill(next, 10, 4, number);
+                store.add_alias("Shop", next);
+            }
+            5 => {
+                self.listed = vec!["Shop", "Big"];
+                self.write_profile();
+            }
+            6 => drop(self.run(&format!("col backup --all --exclude {name}"))),
+            7 => drop(self.run(&format!("col backup {name}"))),
+            8 if self.has("Big")
+                && self.world.unfinished().is_none()
+                && self.saved.get("Big") == Some(&state(&self.world, "Big")) =>
+            {
+                self.run("col rm Big --force");
+                let restore = "col restore --latest Big --batch-size 2 --workers 1";
+                self.world
+                    .run_killed(restore, 3, ("POST", "/v1/batch/objects"), Moment::After);
+            }
+            _ => {}
+        }
+        if self.dice.u8(..3) > 0 {
+            self.run("col backup");
+        }
+    }
+
+    /// The commands that `status` prints for its first problem; `None` if it has none.
+    fn fixes(&mut self) -> Option<Vec<String>> {
+        let lines = self.run("status --json").json();
+        let first: &Value = lines.iter().find(|it| it["is_problem"] == true)?;
+        self.story.push(first.to_string());
+        let spans = first["remedy"].as_str().unwrap().split('`');
+        Some(
+            spans
+                .filter_map(|it| it.strip_prefix("elysiactl "))
+                .map(str::to_owned)
+                .collect(),
+        )
+    }
+
+    fn recover(&mut self) {
+        let ids = |world: &World| -> Vec<String> {
+            let of = |name: &String| {
+                Vec::from_iter(
+                    world
+                        .store()
+                        .dump(name)
+                        .into_iter()
+                        .map(|it| format!("{name} {:?}", it.id)),
+                )
+            };
+            world.store().collections().iter().flat_map(of).collect()
+        };
+        for _ in 0..10 {
+            let (before, Some(fixes)) = (ids(&self.world), self.fixes()) else {
+                return;
+            };
+            for fix in fixes {
+                let force = if fix.starts_with("col restore") {
+                    " --force"
+                } else {
+                    ""
+                };
+                self.run(&(fix + force));
+            }
+            let after = ids(&self.world);
+            assert!(
+                before.iter().all(|it| after.contains(it)),
+                "{:#?}",
+                self.story
+            );
+        }
+        panic!("the fixes lead nowhere: {:#?}", self.story);
+    }
+}
+
+#[test]
+fn status_predicts_the_restore_of_everything() {
+    let seed = std::env::var("ELYSIACTL_TEST_SEED")
+        .ok()
+        .map(|it| it.parse::<u64>().unwrap());
+    for seed in seed.map_or(0..sample::size(6, 60), |it| it..it + 1) {
+        let mut site = Site::new(seed);
+        (1..site.dice.u64(4..12)).for_each(|day| site.day(day));
+        site.recover();
+        let new = World::new(Settings::default());
+        let restored = new.run(&format!(
+            "col restore --all --verify --from {}",
+            site.world.at("out")
+        ));
+        let story = format!("{:#?}\n{restored:#?}", site.story);
+        assert_eq!(restored.code, Some(0), "{story}");
+        let behind = new.store().aliases().get("Shop").cloned();
+        assert!(
+            behind
+                .as_ref()
+                .is_some_and(|it| site.saved[it].1 == ["Shop"]),
+            "{story}"
+        );
+        for (name, (objects, aliases)) in &site.saved {
+            // A switch has left it behind, and the restore names it.
+            let is_left = !aliases.is_empty() && behind.as_ref() != Some(name);
+            if !is_left || new.store().definition(name).is_some() {
+                assert_eq!(&state(&new, name).0, objects, "{name}: {story}");
+            }
+        }
+    }
+}
