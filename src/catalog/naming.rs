@@ -86,7 +86,11 @@ pub(crate) fn latest<'c, 'a>(
         return Err(missing(format!("there is no complete archive of `{name}`")));
     };
     let (holdings, own) = (last.0.holdings, last.0.holdings.entry(last.2));
-    let mut others = found.iter().map(|it| holdings.entry(it.2));
+    let others = found.iter().flat_map(|it| &it.1.archives);
+    let others = others
+        .map(|at| &holdings.archives[*at])
+        .filter(|it| it.is_usable());
+    let mut others = others.map(|it| &it.entry);
     // Archives of earlier versions do not name their cluster.
     match others.rfind(|it| !it.cluster.is_empty() && !own.cluster.is_empty()) {
         None => Ok(last),

@@ -37,7 +37,7 @@ const NOT_RESUMED: &[(&str, &str)] = &[
     ("api-key target-api-key", "a secret; the resume asks for it"),
     ("state-dir", "the printed command has it"),
     (
-        "run at use-archive exclude cluster-label",
+        "all run at use-archive exclude cluster-label",
         "a restore chooses archives by them, whose paths the job records; see tests/commands/recovery",
     ),
     (

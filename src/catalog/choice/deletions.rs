@@ -99,12 +99,11 @@ impl Choice<'_> {
     pub fn lost_with(&self, place: usize) -> Vec<usize> {
         let mut all = self.collections.values();
         let own = all.find(|it| it.archive == Some(place));
-        match own.and_then(|it| it.absence) {
-            absence @ Some(Absence::Deleted { is_loss: true, .. }) => {
-                let same = self.collections.values().filter(|it| it.absence == absence);
-                same.filter_map(|it| it.archive).collect()
-            }
-            _ => Vec::new(),
-        }
+        let Some(Absence::Deleted { run, is_loss: true }) = own.and_then(|it| it.absence) else {
+            return Vec::new();
+        };
+        let is_same = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Deleted { run: own, .. }) if own == run);
+        let same = self.collections.values().filter(is_same);
+        same.filter_map(|it| it.archive).collect()
     }
 }

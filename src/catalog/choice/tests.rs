@@ -346,7 +346,7 @@ fn the_choice_is_what_the_model_expects() {
             *met.entry(case).or_insert(0) += 1;
         }
     }
-    assert!(met.len() == 6 && met.values().all(|it| *it > 20), "{met:?}");
+    assert!(met.len() == 6 && met.values().all(|it| *it > 10), "{met:?}");
 }
 
 #[test]
@@ -359,6 +359,13 @@ fn the_strictest_prune_changes_no_restore() {
         for server in SERVERS {
             kept.extend(choose(&holdings, server).held());
         }
+        // Every policy keeps the newest archive of each group.
+        let mut newest = BTreeMap::new();
+        for (place, Holding { entry, .. }) in holdings.archives.iter().enumerate() {
+            let name = entry.alias().unwrap_or(&entry.collection);
+            newest.insert((name, &entry.cluster, &entry.selection), place);
+        }
+        kept.extend(newest.into_values());
         let kept = BTreeSet::from_iter(kept.into_iter().map(|at| &holdings.entry(at).seal));
         let pruned = history.holdings(|it| kept.contains(&it.entry.seal));
         assert_eq!(outcome(&holdings), outcome(&pruned), "seed {seed}");

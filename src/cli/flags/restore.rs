@@ -118,11 +118,12 @@ pub(crate) struct ChoiceFlags {
     /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
-    /// Restore the last saved state of a server: every collection that was not deleted, with its aliases. Fills
-    /// collections that exist and are empty
+    /// Restore the last saved state of a whole server
+    ///
+    /// That is every collection that was not deleted, with its aliases. A collection that exists and is empty is filled.
     #[arg(long, requires = "from", conflicts_with_all = ["files", "latest", "run"])]
     pub all: bool,
-    /// Restore the last complete archive of each collection at --from
+    /// Restore the last complete archive of each collection
     #[arg(long, requires = "from")]
     pub latest: bool,
     /// Take exactly the archives of this run: an id from `backups ls --runs`, or `latest`

@@ -88,7 +88,7 @@ fn every_flag_of_every_command_reads_its_variable_or_is_an_exception() {
         assert!(parse(&Environment::default()).is_ok(), "{line}");
         for flag in leaf.get_arguments().filter_map(clap::Arg::get_long) {
             // A typed word takes precedence, also over a flag that conflicts with it.
-            if ["help", "all", "retry-rejects"].contains(&flag)
+            if ["help", "all", "retry-rejects"].contains(&flag) && !ignores_variable(&path, flag)
                 || line.contains(&format!("--{flag} "))
             {
                 continue;

@@ -62,12 +62,7 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
     let newest = newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))?;
     let (header, (storage, _)) = (newest.header(), newest.place());
     let Runs(mut runs) = Runs::read(session, &**storage, Some(&header.options.cluster))?;
-    let has_made = |run: &RunRecord, archive: &Archive| {
-        let member = run.member(archive.header().collection.as_str());
-        let saved = member.and_then(|it| it.archive.as_ref());
-        saved.is_some_and(|it| it.seal == archive.hash())
-    };
-    let is_own = |run: &RunRecord| archives.iter().any(|archive| has_made(run, archive));
+    let is_own = |run: &RunRecord| archives.iter().any(|archive| run.has(archive.hash()));
     // An archive has its start in whole seconds.
     let last_own = runs.iter().rposition(is_own);
     let before = runs

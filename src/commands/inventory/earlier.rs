@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{self, Entry, Verification, is_loss, split_name};
 use crate::commands::inventory::archived::{Archived, entry, entry_at, stamp, stamp_of};
+use crate::commands::inventory::folder_of;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::session::Session;
@@ -109,10 +110,6 @@ impl Folder {
         let earlier = self.before(&later.collection, own, most);
         earlier.filter(move |entry| entry.group() == group)
     }
-}
-
-pub(super) fn folder_of(archive: &Path) -> &Path {
-    archive.parent().unwrap_or(Path::new(""))
 }
 
 /// Warns about each archive of a backup that has lost half of the objects of the one before it, or that is no longer

@@ -1,6 +1,7 @@
 //! `col restore --all`: the catalogue's choice for one server. A collection that needs a decision is held, and its error
 //! has both choices.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use crate::catalog::{Absence, Choice, Chosen, Obstacle};
@@ -28,11 +29,18 @@ impl<'a> Chooser<'a> {
             });
         }
         let (mut paths, mut deleted, mut replaced) = (Paths::new(), Vec::new(), Vec::new());
+        // The archives of the collections that an error has named with the others of their loss.
+        let mut told = BTreeSet::new();
         for chosen in selected {
             let (name, obstacle) = (chosen.collection, choice.obstacle(chosen));
             if let Some((name, path)) = self.decision(chosen, obstacle) {
                 paths.insert(name, path);
+            } else if chosen.archive.is_some_and(|at| told.contains(&at)) && !chosen.is_restored() {
+                continue;
             } else if let Some(obstacle) = obstacle {
+                if let Obstacle::Deleted(last) = obstacle {
+                    told.extend(choice.lost_with(last));
+                }
                 result
                     .held
                     .push((name.to_owned(), self.refusal(choice, chosen, obstacle)));
@@ -161,14 +169,17 @@ impl<'a> Chooser<'a> {
                 ))
             }
             Obstacle::Deleted(last) => {
-                let (entry, all) = (holdings.entry(last), choice.lost_with(last));
-                let all = all
-                    .iter()
-                    .filter(|at| self.selector.selects(&holdings.entry(**at).collection));
-                let flags: String = all.map(|at| use_archive(&self.path(*at))).collect();
+                let (entry, mut all) = (holdings.entry(last), choice.lost_with(last));
+                all.retain(|at| {
+                    let name = holdings.entry(*at).collection.as_str();
+                    self.selector.selects(name) && self.replacement([name].into_iter()).is_none()
+                });
+                let flags: String = all.iter().map(|at| use_archive(&self.path(*at))).collect();
+                let names =
+                    Vec::from_iter(all.iter().map(|at| holdings.entry(*at).collection.as_str()));
                 let message = format!(
-                    "`{name}` had {} and was deleted when half of the server's objects or more were lost; nobody has accepted this loss",
-                    counted(entry.object_count, "object")
+                    "half of the server's objects or more were lost with the deletion of {}; nobody has accepted this loss",
+                    some_of(&names)
                 );
                 Error::new(Kind::Declined, message).with_hint(format!(
                     "to bring back what was deleted, run `{SAME_COMMAND}{flags}`; if it was deleted on purpose, run `{}`",
@@ -187,6 +198,6 @@ impl<'a> Chooser<'a> {
                 }
             }
         };
-        error.with_kept(format!("`{name}` was not restored"))
+        error.with_kept("the archives are unchanged")
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::catalog::{self, Entry, Holdings, OpenLoss, accepted_key, is_loss, split_name};
-use crate::commands::inventory::earlier::folder_of;
+use crate::commands::inventory::folder_of;
 use crate::commands::inventory::history::GroupHistory;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::stock::Stock;

@@ -121,3 +121,7 @@ pub(super) fn describe(run: &RunRecord) -> String {
 pub(crate) fn minute(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M").to_string()
 }
+
+fn folder_of(archive: &Path) -> &Path {
+    archive.parent().unwrap_or(Path::new(""))
+}

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
 use crate::commands::inventory::archived::{entry_at, stamp_of};
-use crate::commands::inventory::earlier::folder_of;
+use crate::commands::inventory::folder_of;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::storage;

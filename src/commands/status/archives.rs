@@ -61,9 +61,17 @@ impl Scene<'_> {
                     && self.request.is_recent(self.entry(at).timestamp)
             })
         };
+        // It has come back since a run found it gone.
+        let is_left_out = |name: &str| {
+            self.choice
+                .named(name)
+                .is_some_and(|it| it.absence.is_some())
+        };
         let fault = |name: &str| match checked.get(name).filter(|it| it.freshness.last.is_some()) {
             None => Some("no complete archive"),
-            Some(it) if it.missed_by.is_some() => Some("no usable archive from the last run"),
+            Some(it) if it.missed_by.is_some() || is_left_out(name) => {
+                Some("no usable archive from the last run")
+            }
             Some(it) if !it.freshness.is_fresh => Some(too_old.as_str()),
             Some(_) => (!is_verified(name)).then_some("not verified"),
         };

@@ -95,6 +95,18 @@ impl Scene<'_> {
         let Some(server) = self.server else {
             return Vec::new();
         };
+        let is_saved = |name: &str| {
+            let newest = self.choice.collections.get(name).and_then(|it| it.newest);
+            expected.contains(name)
+                || newest.is_some_and(|at| self.request.is_recent(self.entry(at).timestamp))
+        };
+        if server
+            .aliases
+            .iter()
+            .all(|(alias, new)| expected.contains(alias) || is_saved(new))
+        {
+            return Vec::new();
+        }
         let archives = &self.choice.holdings.archives;
         let switched = self.past.switched.iter();
         let mut had = BTreeSet::from_iter(switched.map(|it| (it.0.as_str(), it.1.as_str())));
@@ -105,11 +117,6 @@ impl Scene<'_> {
                 .flat_map(|at| archives[*at].aliases());
             had.extend(aliases.map(|alias| (alias, chosen.collection)));
         }
-        let is_saved = |name: &str| {
-            let newest = self.choice.collections.get(name).and_then(|it| it.newest);
-            expected.contains(name)
-                || newest.is_some_and(|at| self.request.is_recent(self.entry(at).timestamp))
-        };
         let judge = |(alias, old): (&str, &str)| {
             let new = server.aliases.get(alias)?;
             let is_left = expected.contains(old) && !expected.contains(alias) && !is_saved(new);

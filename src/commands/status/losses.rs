@@ -43,7 +43,15 @@ impl<'a> Scene<'a> {
                 .copied()
                 .filter(|it| it.chosen.absence.is_none()),
         );
+        let counted_here = BTreeSet::from_iter(there.iter().map(|it| it.chosen.collection));
+        let is_in_the_way = |it: &&Chosen<'_>| {
+            it.archive.is_some()
+                && server.has(it.collection)
+                && !counted_here.contains(it.collection)
+        };
         let is_bare = self.unfinished.is_empty()
+            && !self.request.is_narrowed
+            && !self.restored().iter().any(is_in_the_way)
             && there.iter().all(|it| count(it) == Some(0))
             && (!lost.is_empty() || there.len() > 1)
             && (there.is_empty() || there.iter().chain(&lost).any(|it| it.last.object_count > 0));
@@ -59,10 +67,11 @@ impl<'a> Scene<'a> {
                 few(&names)
             );
             let restore = self.restore_command("--all --verify --resume");
-            let remedy = format!(
-                "`{restore}`; or, if the loss is intended, `{}`",
-                self.backup_command()
-            );
+            let backup = self.backup_command();
+            let remedy = match there.is_empty() && server.collections.is_empty() {
+                true => format!("`{restore}`"),
+                false => format!("`{restore}`; or, if the loss is intended, `{backup}`"),
+            };
             let finding = Finding::problem("shrunk", message, remedy).about(&names);
             return (
                 vec![finding],
@@ -74,7 +83,8 @@ impl<'a> Scene<'a> {
                 .map(|it| it.last.object_count)
                 .fold(0, u64::saturating_add)
         };
-        let is_large = is_loss(sum(&there).saturating_add(sum(&lost)), sum(&there));
+        let is_large =
+            there.is_empty() || is_loss(sum(&there).saturating_add(sum(&lost)), sum(&there));
         // Applications delete collections. That is a problem only if one is named, or if half of the objects are gone.
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
             .into_iter()

@@ -12,6 +12,7 @@ mod scene;
 mod server;
 mod trial;
 
+use std::cell::LazyCell;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -126,13 +127,14 @@ pub(crate) async fn find_status(
             server.add_aliases(&client, names.collect()).await;
             server.add_counts(&client, &request.from, archived).await;
         }
+        let read_past = || Past::read(&session.state, client.address());
         let scene = Scene {
             request,
             overview: overview.as_ref(),
             choice: &choice,
             server: server.as_ref().ok(),
             unfinished: &local.written,
-            past: &Past::read(&session.state, client.address()),
+            past: &LazyCell::new(&read_past as &dyn Fn() -> Past),
         };
         all.extend(scene.judge());
     }

@@ -1,5 +1,6 @@
 //! What `status` compares: the choice that a restore would make, and the server.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::past::Past;
@@ -18,7 +19,8 @@ pub(super) struct Scene<'a> {
     pub server: Option<&'a ServerState>,
     /// The collections that an unfinished job writes to. What they lack is a symptom.
     pub unfinished: &'a BTreeSet<String>,
-    pub past: &'a Past,
+    /// Read only if a finding depends on it.
+    pub past: &'a LazyCell<Past, &'a dyn Fn() -> Past>,
 }
 
 impl<'a> Scene<'a> {

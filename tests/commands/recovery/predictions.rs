@@ -64,6 +64,11 @@ fn only_the_deletion_of_half_the_objects_is_a_problem() {
         fix(&world, "");
         assert_eq!(counts(&world), "B=10 Big=200");
     }
+    fix(&world, "");
+    world.run("status").with(0);
+    let new = new_machine(&world);
+    new.run("col restore --all --from out").with(0);
+    assert_eq!(counts(&new), "B=10 Big=200");
 }
 
 #[test]

@@ -249,14 +249,24 @@ fn a_merge_says_how_many_other_objects_stay() {
 
 #[test]
 fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
-    let world = World::with(10);
-    back_up(&world, "");
-    spoil(&world, "");
-    let restore = "col restore --from out --latest --force --resume --replace";
-    world.run_killed(restore, 1, WRITE, Moment::Before);
-    back_up(&world, "");
-    let resume = format!("jobs resume {}", world.unfinished().unwrap());
-    assert_says(&world.run(restore).with(8), &resume);
-    world.run(&resume).with(0);
-    assert!(!has_title(world.store(), 0, "spoilt"));
+    // Another machine does not know of the job, and cannot mark its archive.
+    for is_marked in [true, false] {
+        let world = World::with(10);
+        back_up(&world, "");
+        spoil(&world, "");
+        let restore = "col restore --from out --latest --force --resume --replace";
+        world.run_killed(restore, 1, WRITE, Moment::Before);
+        if is_marked {
+            back_up(&world, "");
+            assert_says(&world.run(restore).with(0), "still filling");
+        } else {
+            world
+                .run("col backup Article -o out --state-dir other")
+                .with(0);
+            let resume = format!("jobs resume {}", world.unfinished().unwrap());
+            assert_says(&world.run(restore).with(8), &resume);
+            world.run(&resume).with(0);
+        }
+        assert!(!has_title(world.store(), 0, "spoilt"));
+    }
 }
