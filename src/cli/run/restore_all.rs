@@ -160,9 +160,8 @@ async fn triage(
         match result {
             Triage::Create => kept.push(request),
             Triage::Fill => {
-                run.screen.event(&Event::Note(&format!(
-                    "`{name}` exists and is empty; it is filled"
-                )));
+                run.screen
+                    .event(&Event::Note(&format!("`{name}` exists, and is filled")));
                 request.fill();
                 kept.push(request);
             }
@@ -171,15 +170,6 @@ async fn triage(
                 run.screen.event(&Event::Note(&format!(
                     "job {id} has already restored `{name}`"
                 )));
-                if args.verify && !earlier.options.iter().any(|it| it.verify) {
-                    let command = run.with_same_server(&format!(
-                        "elysiactl col verify {path} --live{SAME_SERVER}"
-                    ));
-                    let warning = format!(
-                        "`{name}` is not compared with its archive; for that, run `{command}`"
-                    );
-                    run.screen.event(&Event::Warning(&warning));
-                }
                 without_access = without_access.or((!earlier.has_access).then_some(path));
             }
             Triage::Held(error) if error.kind() == Kind::Declined => waiting.push((name, error)),

@@ -30,7 +30,13 @@ impl Run {
 
     /// Completes the other commands in a text with the flags that reach the same server.
     pub(super) fn with_same_server(&self, text: &str) -> String {
-        text.replace(SAME_SERVER, &(self.profile_flags() + &self.server_flags()))
+        let server = self.profile_flags() + &self.server_flags();
+        let keys = self.repeated_paths("decrypt_with passphrase_file");
+        let complete = |span: &str| match span.starts_with("elysiactl col restore ") {
+            true => span.replace(SAME_SERVER, &format!("{server}{keys}")),
+            false => span.replace(SAME_SERVER, &server),
+        };
+        Vec::from_iter(text.split('`').map(complete)).join("`")
     }
 }
 

@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use crate::catalog::{Absence, Choice, Chosen, Obstacle};
-use crate::commands::inventory::chooser::{
-    Chooser, ChosenArchives, Paths, choose_cluster, nothing_selected,
-};
+use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected};
 use crate::commands::inventory::listing::none_at;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::{
@@ -84,9 +82,7 @@ impl<'a> Chooser<'a> {
         let count = counted(paths.len() as u64, "collection");
         let server = Some(choice.server).filter(|it| !it.is_empty());
         let server = server.map(|it| format!(" of {it}")).unwrap_or_default();
-        let last = choice.collections.values().filter_map(|it| it.archive);
-        if let Some(last) = last.max_by_key(|at| self.holdings.timeline.order_across(*at)) {
-            let time = minute(self.holdings.entry(last).timestamp);
+        if let Some(time) = self.last_backup(choice).filter(|_| !paths.is_empty()) {
             self.note(&format!(
                 "the backups up to {time} are used: {count}{server}"
             ));
@@ -94,31 +90,46 @@ impl<'a> Chooser<'a> {
         Ok(paths)
     }
 
-    /// One source needs no flag.
+    fn last_backup(&self, choice: &Choice<'_>) -> Option<String> {
+        let all = choice.collections.values().filter_map(|it| it.archive);
+        let last = all.max_by_key(|at| self.holdings.timeline.order_across(*at))?;
+        Some(minute(self.holdings.entry(last).timestamp))
+    }
+
+    /// One source needs no flag. Among several, neither the latest backup nor the address of the target shows which one
+    /// is meant: a staging server or the empty new one may have been backed up last.
     fn only_choice(&self) -> Result<&Choice<'a>> {
-        let last = |choice: &Choice<'_>| {
-            let all = choice
-                .collections
-                .values()
-                .filter_map(|it| it.archives.last());
-            all.map(|at| self.holdings.timeline.order_across(*at)).max()
-        };
-        let mut all = Vec::from_iter(&self.choices);
-        all.sort_by_key(|it| std::cmp::Reverse(last(it)));
-        let names = Vec::from_iter(all.iter().map(|it| it.server));
-        match all[..] {
-            [only] => Ok(only),
-            [last, other, ..] => {
-                let message = format!(
-                    "there are archives of several clusters: {}",
-                    some_of(&names)
-                );
-                Err(Error::new(Kind::Usage, message)
-                    .with_kept("nothing was changed")
-                    .with_hint(choose_cluster(last.server, other.server)))
-            }
-            [] => Err(none_at(&*self.stock.storage)),
+        if let [only] = &self.choices[..] {
+            return Ok(only);
         }
+        let objects = |choice: &Choice<'_>| {
+            let all = choice.collections.values().filter(|it| it.is_restored());
+            let counts = all.filter_map(|it| Some(self.holdings.entry(it.archive?).object_count));
+            counts.fold(0, u64::saturating_add)
+        };
+        let mut all = Vec::from_iter(self.choices.iter().map(|it| (objects(it), it)));
+        all.sort_by_key(|it| std::cmp::Reverse(it.0));
+        let offers = Vec::from_iter(all.iter().map(|(objects, choice)| {
+            let time = self
+                .last_backup(choice)
+                .map(|it| format!(", last backup {it}"));
+            let (label, objects) = (quoted(choice.server), counted(*objects, "object"));
+            format!(
+                "`{SAME_COMMAND} --cluster-label {label}` ({objects}{})",
+                time.unwrap_or_default()
+            )
+        }));
+        let names = Vec::from_iter(all.iter().map(|it| it.1.server));
+        let message = format!(
+            "there are archives of several clusters: {}",
+            some_of(&names)
+        );
+        Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was changed")
+            .with_hint(format!(
+                "name the one that you mean: run {}",
+                offers.join(", or ")
+            )))
     }
 
     /// The archive of `--use-archive`, with its collection. After a switch of an alias that can be another one.

@@ -132,6 +132,10 @@ pub(crate) fn accept_losses(
         let named = catalog::find(holdings, file)?;
         let mut places = holdings.losses.substitutes(named);
         places.extend(choices.iter().flat_map(|it| it.lost_with(named)));
+        let mut all = choices.iter().flat_map(|it| it.collections.values());
+        if all.any(|it| it.newest == Some(named) && it.absence.is_none()) {
+            session.warn(&format!("no backup has followed `{file}`; if the next one shows a loss, that counts as accepted, and this archive may be deleted"));
+        }
         let mut others = BTreeSet::from_iter(places.into_iter().map(|at| &holdings.entry(at).file));
         let of_source = groups.iter().flat_map(|it| it.ending_with(file));
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));

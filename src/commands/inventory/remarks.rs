@@ -35,7 +35,9 @@ impl Chooser<'_> {
             else {
                 continue;
             };
-            passed.extend(passed_over(choice, chosen, place));
+            passed.extend(passed_over(choice, chosen, place, |it| {
+                taken.contains_key(it)
+            }));
             warn_before(self.session, &*self.stock.storage, holdings, place);
             self.warn_of_inactive(chosen, place);
             let is_typed = self.replacements.iter().any(|it| it.path == path);

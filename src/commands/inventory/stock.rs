@@ -134,7 +134,7 @@ impl Stock {
             let choice = catalog::choose(&self.holdings, &entry.cluster);
             if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
                 self.check_newer(&choice, chosen, place)?;
-                passed_over(&choice, chosen, place).inspect(|it| session.warn(it));
+                passed_over(&choice, chosen, place, |_| false).inspect(|it| session.warn(it));
             }
         }
         Ok(&self.listing.archives[place])
@@ -252,13 +252,19 @@ fn unreadable(listing: &Listing) -> Vec<Holding> {
     listing.unreadable.iter().filter_map(holding).collect()
 }
 
-/// The warning for an archive that is taken although there is a newer one.
+/// The warning for an archive that is taken although there is a newer one. Those of another collection behind the same
+/// alias do not count if that `is_restored`, too.
 pub(super) fn passed_over(
     choice: &Choice<'_>,
     chosen: &Chosen<'_>,
     taken: usize,
+    is_restored: impl Fn(&str) -> bool,
 ) -> Option<String> {
-    let (holdings, all) = (choice.holdings, choice.newer(chosen, Some(taken)));
+    let (holdings, mut all) = (choice.holdings, choice.newer(chosen, Some(taken)));
+    all.retain(|at| {
+        let collection = &holdings.entry(*at).collection;
+        collection == chosen.collection || !is_restored(collection)
+    });
     let is_sound =
         |at: &&usize| holdings.archives[**at].is_usable() && !holdings.timeline.is_misdated(**at);
     let place = *all.iter().find(is_sound).or(all.first())?;

@@ -52,7 +52,8 @@ pub(super) async fn answer_again(
             planned.aliased.as_ref() == Some(&planned.name) && stage::WANTED.is_in(state);
         let is_wanted = planned.request.verify && !session.is_dry_run && !is_in_use;
         if (is_wanted || is_merge) && planned.request.moves_objects(&planned.archive) {
-            let found = compare(session, planned, state).await?;
+            let allowed = (planned.request.merge, planned.request.keeps_existing());
+            let found = compare(session, planned, state, allowed).await?;
             if is_merge && found.verdict_of_job() == Verdict::Different {
                 return Ok(None);
             }
@@ -119,10 +120,16 @@ fn changed_since(name: &CollectionName, state: &State, why: &str) -> Error {
 }
 
 /// Compares the objects, which may have changed although their number has not.
-async fn compare(session: &Session, planned: &ArchivePlan, state: &State) -> Result<Comparison> {
+/// `merged` allows further objects, and `keeps` allows other versions of the archived ones.
+pub(super) async fn compare(
+    session: &Session,
+    planned: &ArchivePlan,
+    state: &State,
+    (merged, keeps): (bool, bool),
+) -> Result<Comparison> {
     let folder = session.state.open_job(&state.job)?;
     let rejected = reconcile::read_rejected(&folder, planned.member)?;
-    let (request, taken) = (&planned.request, planned.precheck(session).inspect().await?);
+    let taken = planned.precheck(session).inspect().await?;
     let part = RestoredPart {
         archive: planned.archive.clone(),
         selection: taken.selection,
@@ -131,8 +138,8 @@ async fn compare(session: &Session, planned: &ArchivePlan, state: &State) -> Res
         renames: planned.renames.clone(),
         name: &planned.name,
         rejected,
-        merged: request.merge,
-        keeps: request.keeps_existing(),
+        merged,
+        keeps,
     };
     let comparison = diff::verify_restore(session, part);
     session.stop.cuts_short(comparison).await

@@ -12,15 +12,16 @@ use crate::commands::receiver::{
     Additions, Created, NewModel, Wording, changes_since, check_lacks, check_modules, vector_names,
 };
 use crate::commands::request::{Everything, LeftOut, Request, RestoreOptions, Work};
+use crate::commands::restore::already_done::compare;
 use crate::commands::restore::damage::is_damaged;
 use crate::commands::restore::group::check_references;
 use crate::commands::restore::questions::check_cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, JobKind};
+use crate::job::{Identity, JobKind, Verdict};
 use crate::journal::State;
-use crate::model::{Definition, Tenant};
+use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Collection, TenantStatus, definition_holds};
 
 /// What becomes of one archive.
@@ -157,6 +158,7 @@ impl RestoreOperation<'_> {
         finished: &[State],
     ) -> Result<Triage> {
         let (session, name) = (self.session, &planned.name);
+        self.check_aliases_are_free(planned).await?;
         let mut there = &planned.there;
         if let Some(earlier) = restarted {
             // The restart deletes what the job has created.
@@ -208,6 +210,7 @@ impl RestoreOperation<'_> {
                     .options_for(planned)
                     .is_some_and(|it| is_same_part(it, &planned.request))
                 && self.still_holds(planned, job).await?
+                && self.passes_comparison(planned, job).await?
             {
                 return Ok(Triage::Done(Box::new(earlier)));
             }
@@ -231,7 +234,7 @@ impl RestoreOperation<'_> {
             let message = format!("collection `{name}` already exists and {holds}");
             return Err(Error::new(Kind::TargetRefused, message)
                 .with_kept(format!("`{name}` was not changed"))
-                .with_hint(format!("to add the archived objects and keep newer ones, run `{merge}{SAME_SERVER}`; to leave it as it is, run {without}")));
+                .with_hint(format!("to add the archived objects and keep those that were written since the backup, run `{merge}{SAME_SERVER}`; to make it equal to the archive, pass --replace in the place of --merge and --on-conflict; afterwards, or to leave it as it is, run {without}")));
         }
         match serious_difference(&planned.fitted.definition, found)? {
             None => self.check_free(planned).await.map(|()| Triage::Fill),
@@ -239,6 +242,29 @@ impl RestoreOperation<'_> {
                 .with_kept(format!("`{name}` was not changed"))
                 .with_hint(format!("to restore it as it was archived, delete it with `elysiactl col rm {name}{SAME_SERVER}`, and run this command again; to leave it as it is, run {without}"))),
         }
+    }
+
+    /// An application that uses an alias creates a collection of that name on an empty server.
+    async fn check_aliases_are_free(&self, planned: &ArchivePlan) -> Result<()> {
+        let (request, policy) = (&planned.request, self.session.context().policy);
+        for alias in request
+            .other_aliases(&planned.archive)
+            .iter()
+            .filter(|_| request.name.is_none())
+        {
+            let alias = CollectionName::parse(alias)?;
+            let there = policy.run("find the collection", || self.client.collection(&alias));
+            if matches!(there.await?, Collection::Found(_)) {
+                let message = format!(
+                    "a collection has the name of alias `{alias}` of `{}`",
+                    planned.name
+                );
+                return Err(Error::new(Kind::TargetRefused, message).with_hint(format!(
+                    "if an application has created it and it holds nothing that you need, delete it with `elysiactl col rm {alias}{SAME_SERVER}`, and run this command again"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Refuses vectors that the server would compute. Reads the archive only if its table of contents leaves that open.
@@ -309,6 +335,18 @@ impl RestoreOperation<'_> {
                 .is_yes())
     }
 
+    /// With `--verify`, it must still have every archived object. What applications have written since is kept.
+    async fn passes_comparison(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
+        if !planned.request.verify
+            || self.session.is_dry_run
+            || !planned.request.moves_objects(&planned.archive)
+        {
+            return Ok(true);
+        }
+        let found = compare(self.session, planned, job, (true, true)).await?;
+        Ok(found.verdict_of_job() != Verdict::Different)
+    }
+
     /// The places of the collections without tenants that a restore of some tenants has no reason to write to. One that
     /// the others refer to is needed only if it is missing.
     pub async fn untouched_by_tenants(&self) -> Result<BTreeSet<usize>> {
@@ -361,9 +399,7 @@ fn check_waits_for_none(planned: &ArchivePlan, held: &BTreeSet<String>) -> Resul
             );
             Err(Error::new(Kind::Declined, message)
                 .of_member(planned.member)
-                .with_hint(format!(
-                    "decide about `{target}`, and run this command again"
-                )))
+                .with_hint(format!("it follows once you have decided about `{target}`")))
         }
     }
 }

@@ -15,10 +15,12 @@ impl Scene<'_> {
         let (checked, mut expected) = (self.checked(), self.expected());
         let (mut all, to_restore) = self.losses_since_backup();
         all.extend(self.open_losses());
+        self.postpone_backups(&mut all);
         let obstacles = [self.obstacles(&expected), self.abandoned(&expected)].concat();
         expected.retain(|it| !self.is_unfinished(it) && !to_restore.contains(it));
         all.extend(self.backups(&checked, &expected));
         all.extend(obstacles);
+        all.extend(self.changed_aliases());
         all.extend(self.restorable());
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected
@@ -109,7 +111,11 @@ impl Scene<'_> {
         let last: Vec<&Entry> = restored
             .filter_map(|it| Some(self.entry(it.archive?)))
             .collect();
-        let names = Vec::from_iter(last.iter().map(|it| it.alias().unwrap_or(&it.collection)));
+        let names = Vec::from_iter(last.iter().map(|it| {
+            let is_own =
+                |alias: &&str| self.choice.aliases.get(alias) == Some(&it.collection.as_str());
+            it.alias().filter(is_own).unwrap_or(&it.collection)
+        }));
         let place = self.request.from.display();
         let mut all = vec![match last.iter().map(|it| it.timestamp).min() {
             Some(oldest) => {
@@ -129,6 +135,9 @@ impl Scene<'_> {
                     )),
                     ..Finding::fact("destination", message).about(&names)
                 }
+            }
+            None if self.overview.is_none() => {
+                Finding::note("destination", format!("`{place}` does not exist"))
             }
             None => Finding::note("destination", format!("`{place}` has no complete archive")),
         }];

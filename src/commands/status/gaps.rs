@@ -132,4 +132,28 @@ impl Scene<'_> {
         };
         had.into_iter().filter_map(judge).collect()
     }
+
+    /// The aliases of saved collections that were created or switched since the last backup.
+    pub fn changed_aliases(&self) -> Option<Finding> {
+        let archives = &self.choice.holdings.archives;
+        let is_changed = |(alias, target): &(&String, &String)| {
+            let archive = self
+                .choice
+                .collections
+                .get(target.as_str())
+                .and_then(|it| it.archive);
+            match self.choice.aliases.get(alias.as_str()) {
+                Some(saved) => saved != target,
+                None => archive.is_some_and(|at| archives[at].links.is_some()),
+            }
+        };
+        let changed = self.server?.aliases.iter().filter(is_changed);
+        let changed = changed.filter(|it| self.server.is_some_and(|server| server.has(it.1)));
+        let names = Vec::from_iter(changed.map(|it| it.0.as_str()));
+        let message = format!(
+            "until the next backup, a restore would not set these aliases as they are now: {}",
+            few(&names)
+        );
+        (!names.is_empty()).then(|| Finding::note("backups", message))
+    }
 }

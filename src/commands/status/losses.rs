@@ -83,8 +83,11 @@ impl<'a> Scene<'a> {
                 .map(|it| it.last.object_count)
                 .fold(0, u64::saturating_add)
         };
-        let is_large =
-            there.is_empty() || is_loss(sum(&there).saturating_add(sum(&lost)), sum(&there));
+        let left = there
+            .iter()
+            .map(|it| count(it).unwrap_or(u64::MAX).min(it.last.object_count));
+        let left = left.fold(0, u64::saturating_add);
+        let is_large = there.is_empty() || is_loss(sum(&there).saturating_add(sum(&lost)), left);
         // Applications delete collections. That is a problem only if one is named, or if half of the objects are gone.
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
             .into_iter()
@@ -119,11 +122,25 @@ impl<'a> Scene<'a> {
                     counted(now, "object"),
                     grouped(last.object_count)
                 );
-                findings.push(self.shrunk(name, last, message, &self.backup_command()));
+                findings.push(self.shrunk(
+                    name,
+                    last,
+                    message,
+                    &format!("`{}`", self.backup_command()),
+                ));
                 to_restore.insert(name.to_owned());
             }
         }
         (findings, to_restore)
+    }
+
+    /// Lets only the last of these losses offer the backup, which would save what the others have not brought back yet.
+    pub fn postpone_backups(&self, losses: &mut [Finding]) {
+        let backup = format!("`{}`", self.backup_command());
+        let remedies = losses.iter_mut().flat_map(|it| &mut it.remedy);
+        for remedy in remedies.filter(|it| it.contains(&backup)).rev().skip(1) {
+            *remedy = remedy.replace(&backup, "back up once the other losses are solved");
+        }
     }
 
     /// The losses between archives that nobody has accepted.
@@ -153,12 +170,18 @@ impl<'a> Scene<'a> {
                 && !self.is_unfinished(name)
                 && seen.insert(loss.before)
             {
-                findings.push(self.shrunk(
-                    name,
-                    earlier,
-                    shrinkage.to_string(),
-                    &accept_command(storage, earlier),
-                ));
+                let mut accept = format!("`{}`", accept_command(storage, earlier));
+                // After the acceptance, a restore takes the newest archive without a word.
+                let newest = self.choice.named(name).and_then(|it| it.newest);
+                if newest
+                    .is_some_and(|at| is_loss(earlier.object_count, self.entry(at).object_count))
+                    && !self
+                        .past
+                        .has_replaced(&earlier.collection, earlier.timestamp)
+                {
+                    accept = format!("`{}`, and {accept}", self.backup_command());
+                }
+                findings.push(self.shrunk(name, earlier, shrinkage.to_string(), &accept));
             }
         }
         let mut told = BTreeSet::new();
@@ -195,7 +218,7 @@ impl<'a> Scene<'a> {
         findings
     }
 
-    /// `accept` is the command for a loss that is intended. No merge is offered that would bring back what the operator
+    /// `accept` has the commands for a loss that is intended. No merge is offered that would bring back what the operator
     /// has removed, or that would go into a collection which applications have left.
     fn shrunk(&self, name: &str, before: &Entry, message: String, accept: &str) -> Finding {
         let RemedyWords {
@@ -209,16 +232,16 @@ impl<'a> Scene<'a> {
             .and_then(|it| it.aliases.get(name).map(String::as_str));
         let behind = behind.or_else(|| self.choice.named(name).map(|it| it.collection));
         let remedy = if self.past.has_replaced(&before.collection, before.timestamp) {
-            format!("a restore with --replace has removed these objects; run `{accept}`")
+            format!("a restore with --replace has removed these objects; run {accept}")
         } else if let Some(other) = behind.filter(|it| *it != before.collection) {
             format!(
-                "the alias has moved from `{}` to `{other}`; if that is intended, run `{accept}`",
+                "the alias has moved from `{}` to `{other}`; if that is intended, run {accept}",
                 before.collection
             )
         } else {
             let file = quoted(&before.file);
             format!(
-                "`elysiactl col restore {file} --merge --on-conflict newer{profile}{server}{from}`; then, or if the loss is intended, `{accept}`"
+                "`elysiactl col restore {file} --merge --on-conflict newer{profile}{server}{from}`; then, or if the loss is intended, {accept}"
             )
         };
         Finding::problem("shrunk", message, remedy).about(&[name])

@@ -78,8 +78,9 @@ impl Client {
         let reply = self
             .post("aliases", &json!({"alias": alias, "class": name.as_str()}))
             .await?;
+        // The answer is 500 if a collection has the name.
         let is_taken =
-            matches!(reply.status.as_u16(), 422) && reply.words().contains("already exists");
+            matches!(reply.status.as_u16(), 422 | 500) && reply.words().contains("already exists");
         if is_taken {
             return Ok(false);
         }

@@ -283,3 +283,26 @@ fn a_clear_prints_its_undo_and_latest_names_the_part_that_it_passes_over() {
     follow(&world, &cleared.stderr, 0, "--force").with(0);
     assert_eq!(contents(&world), before);
 }
+
+#[test]
+fn a_collection_with_the_name_of_an_alias_is_a_decision() {
+    let old = shop();
+    old.run(NIGHT).with(0);
+    let new = new_machine(&old);
+    new.store().create(&sample_definition("Notes")).unwrap();
+    follow(&new, hint(&new.run(ALL).with(7)), 0, "--force").with(0);
+    new.run(ALL).with(0);
+    assert_eq!(contents(&new), contents(&old));
+}
+
+#[test]
+fn a_collection_that_has_lost_restored_objects_is_not_restored_already() {
+    let old = plain(&["Leaf"]);
+    old.run(NIGHT).with(0);
+    let new = new_machine(&old);
+    new.run(ALL).with(0);
+    new.store().fill("Leaf", 3, 4, 2);
+    new.run(ALL).with(0);
+    new.store().put("Leaf", "", sample_id("Leaf", 1, 0), None);
+    new.run(ALL).with(7);
+}

@@ -150,3 +150,37 @@ fn on_an_empty_server_the_fix_restores_the_last_state() {
     assert_eq!(contents(&world), before);
     world.run("status").with(0);
 }
+
+/// Runs every printed command of every problem, in order.
+fn follow_all(world: &World) {
+    for problem in problems(world) {
+        let remedy = problem["remedy"].as_str().unwrap();
+        for (number, command) in remedy.split("`elysiactl ").skip(1).enumerate() {
+            let flags = if command.starts_with("col restore") {
+                "--force"
+            } else {
+                ""
+            };
+            follow(world, remedy, number, flags).with(0);
+        }
+    }
+}
+
+#[test]
+fn the_fixes_of_several_losses_end_with_a_backup_of_everything() {
+    for is_backed_up in [false, true] {
+        let world = saved(plain(&["A", "B", "C"]), "");
+        world.run("col clear A B --method by-id --force").with(0);
+        world.store().fill("A", 1, 4, 2);
+        if is_backed_up {
+            world.run("col backup").with(0);
+        } else {
+            world.run("col rm C --force").with(0);
+        }
+        follow_all(&world);
+        world.run("status").with(0);
+        let new = new_machine(&world);
+        new.run("col restore --all --from out").with(0);
+        assert_eq!(counts(&new), "A=11 B=10 C=10");
+    }
+}
