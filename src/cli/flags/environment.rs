@@ -13,6 +13,7 @@ use clap::error::ContextKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
+use super::elysia;
 use super::{Refusal, context, refusal};
 use crate::error::{Error, Kind};
 use crate::storage::read_small_text;
@@ -99,6 +100,7 @@ impl Environment {
                 Err(_) => {}
             }
         }
+        elysia::translate(&mut environment.variables);
         environment
     }
 
@@ -133,8 +135,10 @@ impl Environment {
     /// An environment with these variables.
     pub fn of<'a>(variables: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        let mut variables = variables.into_iter().map(owned).collect();
+        elysia::translate(&mut variables);
         Environment {
-            variables: variables.into_iter().map(owned).collect(),
+            variables,
             ..Environment::default()
         }
     }

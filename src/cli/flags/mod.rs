@@ -12,6 +12,7 @@ pub mod collections;
 pub mod compare;
 pub mod copy;
 pub mod draft;
+mod elysia;
 pub mod env_file;
 mod environment;
 #[cfg(test)]
