@@ -84,7 +84,7 @@ fn a_restore_into_an_existing_collection_is_refused() {
     let archive = world.run("col backup Article -o out").with(0).path();
     let archive = archive.strip_prefix(world.path()).unwrap_or(&archive);
     let refused = "error: collection `Article` already exists and holds 3 objects\n  \
-                   hint: pass --merge to restore into it, or --name <NEW> to restore into a new collection\n";
+                   hint: pass --merge to restore into it, --replace to make it equal to the archive, or --name <NEW> to restore into a new collection\n";
     for flags in ["", "--resume", "--dry-run", "--force"] {
         let words = format!("col restore {} {flags}", archive.display());
         if flags == "--dry-run" {

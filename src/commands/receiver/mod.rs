@@ -109,7 +109,14 @@ impl Wording {
         if self.or_new.is_empty() {
             return self.new.to_owned();
         }
-        format!("pass --merge to {} into it, or {}", self.verb, self.or_new)
+        let replace = match self.verb == Wording::RESTORE.verb {
+            true => " --replace to make it equal to the archive,",
+            false => "",
+        };
+        format!(
+            "pass --merge to {} into it,{replace} or {}",
+            self.verb, self.or_new
+        )
     }
 }
 
