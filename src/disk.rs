@@ -148,15 +148,46 @@ pub fn sync_folder(path: &Path) -> io::Result<bool> {
         Err(cause) if cause.kind() == ErrorKind::PermissionDenied => return Ok(false),
         folder => folder?,
     };
-    match folder.sync_all() {
+    match folder.sync_with_metadata() {
         Err(cause) if is_unsupported(&cause) => Ok(false),
         outcome => outcome.map(|()| true),
     }
 }
 
+/// Writes a file through to its disk. On macOS the standard library asks the drive to empty its cache, too, which network
+/// shares refuse; they get a plain `fsync`.
+pub(crate) trait SyncFile {
+    fn sync_contents(&self) -> io::Result<()>;
+    fn sync_with_metadata(&self) -> io::Result<()>;
+}
+
+impl SyncFile for File {
+    fn sync_contents(&self) -> io::Result<()> {
+        or_plain_sync(self, self.sync_data())
+    }
+
+    fn sync_with_metadata(&self) -> io::Result<()> {
+        or_plain_sync(self, self.sync_all())
+    }
+}
+
+fn or_plain_sync(file: &File, outcome: io::Result<()>) -> io::Result<()> {
+    match outcome {
+        Err(cause) if is_unsupported(&cause) => Ok(rustix::fs::fsync(file)?),
+        outcome => outcome,
+    }
+}
+
 /// True if the file system does not support the operation, false if the operation failed.
 pub fn is_unsupported(cause: &io::Error) -> bool {
-    let unsupported = [Errno::INVAL, Errno::NOSYS, Errno::OPNOTSUPP, Errno::NOLCK];
+    let unsupported = [
+        Errno::INVAL,
+        Errno::NOSYS,
+        Errno::OPNOTSUPP,
+        Errno::NOTSUP,
+        Errno::NOTTY,
+        Errno::NOLCK,
+    ];
     let code = cause.raw_os_error();
     unsupported
         .iter()
@@ -276,6 +307,13 @@ mod tests {
 
     fn mode(path: &Path) -> u32 {
         fs::symlink_metadata(path).unwrap().permissions().mode() & 0o777
+    }
+
+    #[test]
+    fn only_a_refused_sync_is_repeated_as_a_plain_one() {
+        let file = tempfile::tempfile().unwrap();
+        assert!(or_plain_sync(&file, Err(Errno::NOTSUP.into())).is_ok());
+        assert!(or_plain_sync(&file, Err(Errno::IO.into())).is_err());
     }
 
     #[test]

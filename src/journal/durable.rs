@@ -5,6 +5,7 @@ use std::io::Write;
 use std::path::Path;
 
 use crate::disk;
+use crate::disk::SyncFile as _;
 use crate::error::{IoContext, Result};
 
 /// The four steps that replace a file. A trait, so that a test can check their order.
@@ -29,7 +30,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_data(&mut self) -> Result<()> {
-        let outcome = self.0.take().map_or(Ok(()), |file| file.sync_data());
+        let outcome = self.0.take().map_or(Ok(()), |file| file.sync_contents());
         outcome.doing(|| "cannot sync a file".into())
     }
 

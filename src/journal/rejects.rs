@@ -8,6 +8,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 
 /// The file, open for appending.
@@ -66,7 +67,7 @@ impl Rejects {
     /// Makes everything appended durable.
     pub fn sync(&self) -> Result<()> {
         self.file
-            .sync_data()
+            .sync_contents()
             .doing(|| format!("cannot sync `{}`", self.path.display()))
     }
 

@@ -1,13 +1,11 @@
 //! The host name and the current time, as stored in the files of a job.
 
-use std::fs;
-
 use jiff::Timestamp;
 
 /// The name of this host, if known.
 pub(super) fn host() -> Option<String> {
-    let name = fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
-    Some(name.trim().to_owned()).filter(|name| !name.is_empty())
+    let system = rustix::system::uname();
+    Some(system.nodename().to_str().ok()?.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
 /// The current time in RFC 3339, rounded down to a second. Rounded up, it would lie in the future.

@@ -13,6 +13,7 @@ use rustix::fs::{Access, access};
 
 use super::{AppendFile, Handle, Storage, Written};
 use crate::disk;
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::sync::Mutex;
 use names::Names;
@@ -252,7 +253,7 @@ impl Storage for Local {
         let (root, doing) = (self.path(""), || self.cannot("write into", ""));
         disk::probe(&root, |file| {
             file.write_all_at(b"probe", 0).doing(doing)?;
-            file.sync_data().doing(doing)
+            file.sync_contents().doing(doing)
         })?;
         let can_sync = disk::sync_folder(&root).doing(doing)?;
         Ok((!can_sync).then(|| disk::unsynced_folder(&root)))
@@ -355,7 +356,7 @@ impl AppendFile for LocalFile {
 
     fn sync(&self) -> Result<()> {
         self.file
-            .sync_data()
+            .sync_contents()
             .doing(|| format!("cannot write `{}` to disk", self.path.display()))
     }
 }

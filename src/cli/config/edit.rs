@@ -9,6 +9,7 @@ use toml_edit::{DocumentMut, Item, Table, TableLike, Value};
 use super::places;
 use crate::cli::flags::Environment;
 use crate::disk;
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 
 /// config.toml with changes that are not saved yet.
@@ -95,7 +96,7 @@ impl ProfileEdit {
                 let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
                 file.set_permissions(old.permissions())?;
             }
-            file.sync_all()?;
+            file.sync_with_metadata()?;
             std::fs::rename(&temporary, &path)?;
             disk::sync_folder(&folder).map(drop)
         };

@@ -253,10 +253,5 @@ impl Reporter for Recorder {
 
 /// The memory of this process in bytes; `None` if the system does not tell.
 fn used_memory() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: u64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kibibytes * 1024)
+    crate::engine::Memory::now().map(|it| it.resident)
 }

@@ -16,6 +16,7 @@ use crate::commands::request::EncryptTo;
 use crate::commands::{self, Outcome, Scope, apart};
 use crate::count::counted;
 use crate::disk;
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 
@@ -105,7 +106,7 @@ pub(super) fn new_key(run: &Run, path: &Path) -> Result<Done> {
     })?;
     let folder = std::path::absolute(path).map(|it| it.with_file_name(""));
     file.write_all(key.file().expose_secret().as_bytes())
-        .and_then(|()| file.sync_all())
+        .and_then(|()| file.sync_with_metadata())
         .and_then(|()| disk::sync_folder(&folder?))
         .doing(|| format!("cannot write `{}`", path.display()))?;
     run.screen.event(&Event::Note(&format!(

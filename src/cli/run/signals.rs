@@ -1,5 +1,7 @@
 //! The signals that this program handles.
 
+use std::process::Command;
+
 use rustix::process::Signal as Number;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -47,10 +49,17 @@ fn hear(kind: SignalKind) -> Result<Signal> {
     signal(kind).doing(|| "cannot listen for signals".to_owned())
 }
 
-/// If the system does not provide the information, no signal counts as ignored.
 fn is_ignored(signal: Number) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    ignored(&status) & (1 << (signal.as_raw() - 1)) != 0
+    match std::fs::read_to_string("/proc/self/status") {
+        Ok(status) => ignored(&status) & (1 << (signal.as_raw() - 1)) != 0,
+        Err(_) => shell_survives(signal, Command::new("/bin/sh")),
+    }
+}
+
+/// For systems without `/proc`: a child ignores the signals that its parent ignores.
+fn shell_survives(signal: Number, mut shell: Command) -> bool {
+    shell.args(["-c", &format!("kill -{} $$", signal.as_raw())]);
+    shell.output().is_ok_and(|it| it.status.success())
 }
 
 /// The set of ignored signals in the text of `/proc/<pid>/status`.
@@ -64,6 +73,14 @@ fn ignored(status: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_shell_shows_whether_a_signal_is_ignored() {
+        assert!(!shell_survives(Number::USR1, Command::new("/bin/sh")));
+        let mut ignoring = Command::new("/bin/sh");
+        ignoring.args(["-c", r#"trap '' USR1; exec /bin/sh "$@""#, "sh"]);
+        assert!(shell_survives(Number::USR1, ignoring));
+    }
 
     #[test]
     fn the_set_of_ignored_signals_is_parsed() {

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use secrecy::{ExposeSecret as _, SecretString};
 
 use crate::disk;
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::storage::read_small;
 
@@ -81,7 +82,7 @@ impl KeyFile {
         let replace = || {
             let mut file = disk::new_temporary(&temporary)?;
             file.write_all(format!("{:#}\n", serde_json::json!(self.keys)).as_bytes())?;
-            file.sync_data()?;
+            file.sync_contents()?;
             std::fs::rename(&temporary, &self.path)?;
             disk::sync_folder(folder_of(&self.path)).map(drop)
         };

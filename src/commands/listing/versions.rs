@@ -12,6 +12,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::commands::listing::key_merge::{KeyStream, Next};
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::format::PackedKeys;
 use crate::journal::StateDir;
@@ -165,7 +166,7 @@ impl Versions {
 
     /// Makes the recorded versions durable.
     pub fn make_durable(&self) -> Result<()> {
-        self.file.sync_data().doing(|| self.cannot_write())
+        self.file.sync_contents().doing(|| self.cannot_write())
     }
 
     /// Forgets all versions. No reader may be in use.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::commands::session::Session;
 use crate::disk;
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::JobId;
 
@@ -58,7 +59,7 @@ fn copy(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
         return Err(Error::new(Kind::Incompatible, "standard input is empty")
             .with_hint("check the command before the pipe"));
     }
-    copy.sync_all().doing(doing)?;
+    copy.sync_with_metadata().doing(doing)?;
     Ok(hasher.finalize())
 }
 

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Job, JobId};
 use crate::journal::store::ledger::{Changes, Ledger, Medium, Take};
@@ -192,7 +193,7 @@ impl Medium for FileMedium {
 
     fn sync_data(&mut self) -> Result<()> {
         self.file
-            .sync_data()
+            .sync_contents()
             .doing(|| format!("cannot sync `{}`", self.path.display()))
     }
 }

@@ -16,6 +16,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::disk;
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Job, JobId};
 use crate::journal::store::ledger::{Changes, Ledger, Medium, Take};
@@ -106,7 +107,7 @@ impl SledMedium {
             match File::open(new) {
                 // A later page has replaced it.
                 Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => {}
-                file => file?.sync_data()?,
+                file => file?.sync_contents()?,
             }
         }
         if !blobs.is_subset(&self.synced_blobs) {
@@ -154,7 +155,7 @@ impl Medium for SledMedium {
 
     fn sync_data(&mut self) -> Result<()> {
         self.sync_blobs()
-            .and_then(|()| self.file.sync_data())
+            .and_then(|()| self.file.sync_contents())
             .doing(|| format!("cannot sync the journal in `{}`", self.dir.display()))
     }
 }

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::disk;
+use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 
 /// Every file with our metrics begins with this.
@@ -69,7 +70,7 @@ impl TextFile {
             let mut file = disk::new_temporary(&temporary)?;
             file.write_all(text.as_bytes())?;
             file.set_permissions(Permissions::from_mode(0o644))?;
-            file.sync_data()?;
+            file.sync_contents()?;
             fs::rename(&temporary, &self.path)
         };
         replace().doing(doing).inspect_err(|_| {
