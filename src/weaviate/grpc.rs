@@ -1,8 +1,7 @@
 //! The gRPC client. It uses reqwest like the REST client, so certificates, proxies, headers and time-outs work in the
 //! same way. Messages are passed as bytes, and the memory of received ones is reused.
 //!
-//! This module does not retry, with one exception: if the server refuses the key and there is a new one, the
-//! call is repeated once.
+//! `calls` says which calls are repeated here. All other failures are left to the caller.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -15,6 +14,7 @@ use crate::error::{Error, Kind, Result};
 use crate::pipe::Buffers;
 use crate::weaviate::http::connection::{Connection, Patience};
 use crate::weaviate::http::proxy::Proxy;
+use crate::weaviate::http::throttle::Throttle;
 
 mod calls;
 mod compression;
@@ -57,6 +57,7 @@ pub(super) struct Grpc {
     limit: usize,
     buffers: Buffers,
     link: Link,
+    throttle: Arc<Throttle>,
     warming: OnceLock<AbortOnDropHandle<()>>,
     is_fast: Arc<AtomicBool>,
     network: Network,
@@ -144,6 +145,7 @@ impl Grpc {
             limit: believed(limit),
             buffers: Buffers::default(),
             link: Link::default(),
+            throttle: Arc::default(),
             warming: OnceLock::new(),
             is_fast: Arc::default(),
             network,
@@ -189,6 +191,7 @@ impl Grpc {
             limit: self.limit,
             buffers: self.buffers.clone(),
             link: self.link.clone(),
+            throttle: self.throttle.clone(),
         }
     }
 

@@ -1,8 +1,9 @@
 //! The client for a Weaviate server, and the ends of jobs that read and write collections.
 //!
 //! All knowledge about Weaviate's routes, JSON formats and behaviour is in this module; `/v1` appears nowhere else.
-//! Calls never retry. An error tells how the caller may react, and the engine or the verb retries. Comments about the
-//! server's behaviour name the version on which it was observed (1.40.0-dev unless stated otherwise).
+//! Calls repeat only a request that a limit has refused. Otherwise an error tells how the caller may react, and the engine
+//! or the verb retries. Comments about the server's behaviour name the version on which it was observed (1.40.0-dev unless
+//! stated otherwise).
 
 mod api;
 mod checks;
@@ -32,6 +33,7 @@ pub use api::schema::{
     unindexed_vectors, with_automation, without_default_vectorizer,
 };
 pub use api::shards::{ShardState, ShardStatus, reports_refused_batches};
+pub(crate) use checks::mode::is_about_mode;
 pub use delete::eraser::{CollectionEraser, is_closed};
 pub use delete::ids::IdSource;
 pub use grpc::Method as GrpcMethod;

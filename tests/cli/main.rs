@@ -39,6 +39,7 @@ mod policies;
 mod profiles;
 mod proxies;
 mod questions;
+mod read_only_mode;
 mod refusals;
 mod rejects;
 mod replicas;

@@ -768,3 +768,49 @@ fn a_short_page_does_not_end_a_tenant_whose_stamps_are_all_listed() {
         ))
         .with(0);
 }
+
+#[test]
+fn a_replica_that_refuses_writes_is_missing_if_that_is_allowed() {
+    const AT_QUORUM: (&str, &str) = ("POST", "/v1/batch/objects?consistency_level=QUORUM");
+    for said in [
+        r#"cannot reach enough replicas: required 3 replicas, got 2: replica "c": "c": read only "s""#,
+        r#"cannot reach enough replicas: required 3 replicas, got 2: replica "c": "c": status code: 418, error: 418 Maintenance mode; "#,
+    ] {
+        let cluster = Cluster::new(USUAL);
+        let (world, truth) = (&cluster.nodes[0], cluster.store().dump("Article"));
+        let archive = world.run("col backup Article").with(0).path();
+        cluster.store().set_deaf(STALE, true);
+        let faults = world.sandbox.faults().clone();
+        faults.fail_object(truth[0].id, elysiactl::sandbox::ObjectFault::Says(said));
+        let restore = format!("col restore {} --transport rest", archive.display());
+        world
+            .run(&format!("{restore} --name Waits --retry-for 50ms"))
+            .with(5);
+        assert_eq!(world.sandbox.count(AT_QUORUM.0, AT_QUORUM.1), 0);
+
+        let id = truth[0].id;
+        world.at_request(1, AT_QUORUM, move || faults.clear_object(id));
+        let ended = world.run(&format!(
+            "{restore} --name Copy --allow-degraded --retry-for 5s"
+        ));
+        assert_says(&ended.with(3), "some replicas were missing");
+        assert_eq!(cluster.store().replica(1).dump("Copy").len(), truth.len());
+    }
+}
+
+#[test]
+fn a_node_in_maintenance_is_found_before_a_listing_waits_for_it() {
+    let cluster = Cluster::new(USUAL);
+    let path = "/v1/objects/Article/ffffffff-ffff-ffff-ffff-ffffffffffff";
+    let said =
+        "repo: object by id: search index article: status code: 418, error: 418 Maintenance mode";
+    let fault = Fault::Status {
+        status: 500,
+        retry_after: None,
+        body: json!({"error": [{"message": said}]}).to_string(),
+    };
+    let rule = Rule::new("GET", path, When::Nth(1..=1), fault);
+    cluster.world.sandbox.faults().add(rule);
+    let ended = cluster.world.run("col backup Article --allow-degraded");
+    assert_says(&ended.with(3), "in maintenance mode");
+}

@@ -41,7 +41,7 @@ use super::inventory::new_archives::NewArchives;
 use super::inventory::reading::ArchivesInUse;
 use super::live::identity::{Guard, check_address, warn_of_unfinished_writers};
 use super::live::lookup::{self, LiveCollection};
-use super::live::source::{Reads, SourceState};
+use super::live::source::{Inactive, Reads, SourceState};
 use super::request::{BackupOptions, BlockedUntil, Work};
 use super::session::notes::{ARCHIVE, RESUMED, SERVER_TIME};
 use super::session::server::Server;
@@ -221,6 +221,37 @@ struct BackupPlan {
     filler: Option<JobId>,
 }
 
+impl BackupOperation<'_> {
+    /// A server in read-only mode activates no tenant. A new job then archives the active ones, and ends incomplete.
+    async fn inspect(
+        &self,
+        found: &LiveCollection,
+        mut reads: Reads<'_>,
+        activated: &BTreeSet<String>,
+        roster: Option<Roster>,
+    ) -> Result<SourceState> {
+        let (session, client) = (self.session, &self.client);
+        if let Some(roster) = roster {
+            if roster.skips_inactive && reads.inactive == Inactive::Activate {
+                reads.inactive = Inactive::Skip;
+            }
+            let at_start = Some(roster.tenants);
+            return SourceState::look_again(session, client, found, reads, activated, at_start)
+                .await;
+        }
+        let seen = SourceState::look(session, client, found, reads, activated).await?;
+        let (policy, look) = (session.context().policy, || client.is_in_read_only_mode());
+        if seen.to_activate.is_empty()
+            || !reads.with_data
+            || !policy.run("list nodes", look).await?
+        {
+            return Ok(seen);
+        }
+        reads.inactive = Inactive::Skip;
+        SourceState::look(session, client, found, reads, activated).await
+    }
+}
+
 impl Operation for BackupOperation<'_> {
     type Plan = BackupPlan;
 
@@ -242,7 +273,7 @@ impl Operation for BackupOperation<'_> {
         let filler = warn_of_unfinished_writers(session, client, &request.collection).await?;
         let selection = request.subset.selection(&found.definition)?;
         let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
-        let mut at_start = None;
+        let mut roster = None;
         if let Some(earlier) = earlier.filter(|it| !it.is_refused() && !session.is_dry_run) {
             activated = earlier.activated(&request.collection)?;
             reads_again |= self.is_read_again(earlier)?;
@@ -250,13 +281,12 @@ impl Operation for BackupOperation<'_> {
                 && found.definition.has_tenants()?
                 && !earlier::was_swept(&*self.storage, &earlier.state)?
             {
-                at_start = Roster::of(&earlier.folder)?.map(|it| it.tenants);
+                roster = Roster::of(&earlier.folder)?;
             }
         }
         let ranges = earlier.map(ranges_of_share).transpose()?.flatten();
         let reads = request.reads(ranges.as_deref());
-        let seen =
-            SourceState::look_again(session, client, &found, reads, &activated, at_start).await?;
+        let seen = Box::pin(self.inspect(&found, reads, &activated, roster)).await?;
         let lineage = match earlier.filter(|it| it.continues() && !session.is_dry_run) {
             Some(earlier) => Lineage::of(&earlier.folder)?,
             None => {

@@ -30,6 +30,9 @@ pub(super) struct Roster {
     pub tenants: Vec<TenantState>,
     /// The number of objects in each active tenant.
     counts: BTreeMap<String, u64>,
+    /// True if inactive tenants are left out of the archive, whatever the request says.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_inactive: bool,
 }
 
 impl Roster {
@@ -41,6 +44,7 @@ impl Roster {
         let roster = Roster {
             tenants: seen.tenants.clone(),
             counts: counts.collect(),
+            skips_inactive: !seen.skipped.is_empty(),
         };
         folder.save(FILE, &to_bytes(&roster)?)
     }
@@ -251,17 +255,24 @@ impl Backup<'_> {
         tenants: &ArchivedTenants,
         notes: &mut Vec<String>,
     ) -> Vec<String> {
-        let skipped = self.seen.skipped.len()
-            + tenants
-                .states
-                .iter()
-                .filter(|it| it.status == SKIPPED)
-                .count();
+        let mut missing = Vec::from_iter(tenants.doubt.clone());
+        let mut skipped = self.seen.skipped.len();
+        if self.request.inactive == Inactive::Activate {
+            missing.extend(sentence(
+                &Vec::from_iter(self.seen.skipped.iter().map(String::as_str)),
+                "inactive and not in the archive, because the server's OPERATIONAL_MODE refuses to activate tenants",
+            ));
+            skipped = 0;
+        }
+        skipped += tenants
+            .states
+            .iter()
+            .filter(|it| it.status == SKIPPED)
+            .count();
         notes.extend(
             (skipped > 0)
                 .then(|| format!("left out: {}", counted(skipped as u64, "inactive tenant"))),
         );
-        let mut missing = Vec::from_iter(tenants.doubt.clone());
         let offloaded = tenants
             .states
             .iter()

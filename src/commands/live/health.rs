@@ -9,7 +9,7 @@ use crate::commands::session::Session;
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::weaviate::{Client, Connection, Role, Transport};
+use crate::weaviate::{Client, Connection, Role, Transport, is_about_mode};
 
 /// The time limit of all checks together. A server that does not answer at all is reported by the first one.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -60,6 +60,7 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
                 "{count} of {names}; the server's disk may be full, and `elysiactl status` has the remedy"
             ))
         }
+        Err(error) if is_about_mode(error) => Some(error.to_string()),
         Err(error) => Some(format!("unknown: {error}")),
     };
     if let Some(words) = words {

@@ -48,6 +48,7 @@ async fn contact(session: &Session, client: &Client) -> Result<Meta> {
     });
     let met = in_time(session, client, meeting).await;
     session.policy.progress.begin();
+    client.repeat_limited_requests(session.context().policy);
     met.map_err(|error| match (error.kind(), session.look()) {
         (Kind::Exhausted, Some(_)) => error.with_hint(
             "start the server or check --url; --wait-for-server 5m waits until it is up",

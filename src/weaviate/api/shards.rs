@@ -13,10 +13,12 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::error::Result;
+use crate::count::some_of;
+use crate::error::{Error, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::capabilities::Capability;
+use crate::weaviate::checks::mode::{END_THE_MODE, READ_ONLY_MODES};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
@@ -101,7 +103,8 @@ impl Client {
         Ok(shards)
     }
 
-    /// The collection and the name of each read-only replica; `None` if the nodes show this key no shards.
+    /// The collection and the name of each read-only replica; `None` if the nodes show this key no shards. Fails if a whole
+    /// node refuses writes: it calls its shards ready, and none can be set ready through it.
     pub(crate) async fn read_only_on_nodes(&self) -> Result<Option<Vec<(String, String)>>> {
         #[derive(Default, Deserialize)]
         #[serde(default, rename_all = "camelCase")]
@@ -110,20 +113,38 @@ impl Client {
             name: String,
             vector_indexing_status: String,
         }
-        #[derive(Deserialize)]
+        #[derive(Default, Deserialize)]
+        #[serde(default, rename_all = "camelCase")]
         struct Node {
+            name: String,
+            operational_mode: String,
             shards: Option<Vec<Shard>>,
         }
         #[derive(Deserialize)]
         struct Nodes {
             nodes: Vec<Node>,
         }
-        let reply = match self.get("nodes?output=verbose").await {
-            Ok(reply) if reply.status.is_success() => reply,
-            Err(error) if error.is_transient() => return Err(error),
-            _ => return Ok(None),
-        };
-        let Nodes { nodes } = self.parse("list nodes", &reply)?;
+        let mut nodes = Vec::new();
+        // The second list needs fewer permissions, and has no shards.
+        for path in ["nodes?output=verbose", "nodes"] {
+            match self.get(path).await {
+                Ok(reply) if reply.status.is_success() => {
+                    nodes = self.parse::<Nodes>("list nodes", &reply)?.nodes;
+                    break;
+                }
+                Err(error) if error.is_transient() => return Err(error),
+                _ => {}
+            }
+        }
+        for mode in READ_ONLY_MODES {
+            let in_mode = nodes.iter().filter(|it| it.operational_mode == mode);
+            let names = Vec::from_iter(in_mode.map(|it| it.name.as_str()));
+            if !names.is_empty() {
+                let names = some_of(&names);
+                let message = format!("OPERATIONAL_MODE={mode} refuses all writes on {names}");
+                return Err(Error::new(self.role().refused(), message).with_hint(END_THE_MODE));
+            }
+        }
         let mut all = Vec::from_iter(nodes.into_iter().filter_map(|it| it.shards).flatten());
         let is_told = all.iter().any(|it| !it.vector_indexing_status.is_empty());
         all.retain(|it| it.vector_indexing_status == READ_ONLY);

@@ -60,7 +60,7 @@ impl Client {
         };
         let began = Instant::now();
         let reach = erased(async {
-            let grpc = Grpc::new(&self.connection, address, attempt.limit)?;
+            let grpc = self.new_grpc(address, attempt.limit)?;
             self.check_grpc(&grpc).await?;
             let shown = self.compare_first(&grpc, name, tenant).await?;
             Ok::<_, Error>((grpc, shown))

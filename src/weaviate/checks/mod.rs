@@ -2,6 +2,7 @@
 //! server.
 
 pub(super) mod endpoint_check;
+pub(super) mod mode;
 pub(super) mod permissions;
 pub(super) mod ready;
 pub(super) mod replicas;

@@ -9,6 +9,9 @@
 //! or maintenance. So a second request is sent: in `/v1/cluster/statistics`, each node reports whether its own
 //! collections are loaded, with the same flags as in `ready` (1.40). Nodes that cannot be reached do not answer our
 //! requests either.
+//!
+//! A gateway may answer 404 to everything while the server restarts, with any body. So "not found" counts only while the
+//! server itself is found.
 
 use std::sync::atomic::Ordering;
 
@@ -32,6 +35,7 @@ impl Client {
         let asked = self.exchange(&Method::GET, ".well-known/ready", None, Patience::Read);
         let is_ready = match asked.await?.status {
             StatusCode::SERVICE_UNAVAILABLE => self.has_loaded().await,
+            StatusCode::NOT_FOUND => self.expect_routed().await.map(|()| true)?,
             _ => true,
         };
         self.is_known_ready.store(is_ready, Ordering::Relaxed);
@@ -42,6 +46,18 @@ impl Client {
                 self.address()
             ))),
         }
+    }
+
+    /// A gateway need not pass on the request for readiness, but every command has asked for the version.
+    async fn expect_routed(&self) -> Result<()> {
+        let asked = self.exchange(&Method::GET, "meta", None, Patience::Read);
+        let reply = asked.await?;
+        if reply.status != StatusCode::NOT_FOUND {
+            return Ok(());
+        }
+        self.is_known_ready.store(false, Ordering::Relaxed);
+        self.answers.are_doubted.store(true, Ordering::Relaxed);
+        Err(self.no_weaviate(&reply))
     }
 
     /// True if all nodes report that their collections are loaded. The key may lack the permission, or the server may
@@ -63,6 +79,8 @@ impl Client {
             if error.is_transient() {
                 self.is_known_ready.store(false, Ordering::Relaxed);
                 self.answers.are_doubted.store(true, Ordering::Relaxed);
+                self.missing.are_asked.store(false, Ordering::Relaxed);
+                self.note_refusing_replica(&error);
                 return error;
             }
             if error.reaction() != Reaction::Permanent {

@@ -1,17 +1,30 @@
-//! Calls gRPC methods. If the key is refused and there is a new one, the call is repeated once.
+//! Calls gRPC methods. A call is repeated if a limit has refused it, and once if its key is refused and there is a new one.
+
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tonic::{Code, Status};
 
 use crate::error::{Error, Result};
 use crate::sync::erased;
-use crate::weaviate::grpc::status::is_unauthorised;
+use crate::weaviate::checks::mode::is_read_only_mode;
+use crate::weaviate::grpc::status::{is_unauthorised, is_unrouted, limit_in};
 use crate::weaviate::grpc::{Grpc, Method, Next, Pending};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::wire::protobuf::Fields;
 
+/// A reply, and the call that was started after it.
+type Answer = Result<(Bytes, Option<Pending>), Status>;
+
 impl Client {
+    /// A gRPC client that keeps the same pace as REST.
+    pub(in crate::weaviate) fn new_grpc(&self, address: &str, limit: Option<u64>) -> Result<Grpc> {
+        let mut grpc = Grpc::new(&self.connection, address, limit)?;
+        grpc.throttle = self.shared.throttle.clone();
+        Ok(grpc)
+    }
+
     /// Calls a method and returns the bytes of its reply.
     pub(in crate::weaviate) async fn call(
         &self,
@@ -73,33 +86,79 @@ impl Client {
         replies.map(|(reply, _)| reply)
     }
 
-    /// Waits for the reply. If the key is refused and has changed in the meantime, the call is repeated once.
+    /// Waits for the reply.
     async fn finish(
         &self,
         grpc: &Grpc,
         method: Method,
         (pending, message): (Pending, Bytes),
         next: Option<Next>,
-    ) -> Result<(Bytes, Option<Pending>), Status> {
+    ) -> Answer {
         let key = pending.call().key.clone();
-        let mut answer = grpc.finish(method, pending, next).await;
-        if answer.as_ref().is_err_and(is_unauthorised)
-            && Box::pin(self.key.renew(key.as_deref())).await
-        {
-            let again = grpc.begin(method, message, self.key());
-            answer = grpc.finish(method, again, None).await;
-        }
+        let replies = match grpc.finish(method, pending, next).await {
+            Ok(replies) => replies,
+            Err(status) => erased(self.repeat(grpc, method, message, key, status)).await?,
+        };
+        self.shared.routes.add(method);
         // The check of health needs no key.
-        if answer.is_ok() && method != Method::Health {
+        if method != Method::Health {
             self.key.note_accepted();
         }
-        answer
+        Ok(replies)
+    }
+
+    /// Repeats a call that was refused with `key`, as far as that needs no decision of the caller.
+    async fn repeat(
+        &self,
+        grpc: &Grpc,
+        method: Method,
+        message: Bytes,
+        key: Option<String>,
+        status: Status,
+    ) -> Answer {
+        let send =
+            |method, message| grpc.finish(method, grpc.begin(method, message, self.key()), None);
+        let (mut answer, mut repeats) = (Err(status), self.repeats(method.patience()));
+        while let Err(status) = &answer
+            && let Some(limit) = limit_in(status)
+            && repeats.wait(limit, self.refusal(grpc, status)).await
+        {
+            answer = send(method, message.clone()).await;
+        }
+        if answer.as_ref().is_err_and(is_unauthorised) && self.key.renew(key.as_deref()).await {
+            answer = send(method, message.clone()).await;
+        }
+        let mut is_outage = self.shared.routes.has(method);
+        if answer.as_ref().is_err_and(is_unrouted) && !is_outage && method != Method::Health {
+            // A gateway may pass on only some methods, but that of health has worked.
+            let health = send(Method::Health, Bytes::new()).await;
+            is_outage = health.is_err_and(|it| is_unrouted(&it));
+            if !is_outage {
+                answer = send(method, message).await;
+            }
+        }
+        match answer {
+            Err(status) if is_outage && is_unrouted(&status) => Err(Status::unavailable(
+                "a gateway returned 404 Not Found on a route that has worked",
+            )),
+            answer => answer,
+        }
     }
 
     /// Checks the health of gRPC. An error tells why it cannot be used.
     pub(in crate::weaviate) async fn check_grpc(&self, grpc: &Grpc) -> Result<()> {
         const SERVING: u64 = 1;
-        let reply = self.call(grpc, Method::Health, Bytes::new()).await?;
+        let reply = match self.call_with_key(grpc, Method::Health, Bytes::new()).await {
+            Ok(reply) => reply,
+            // In that mode the server takes this check for a write, and answers all reads.
+            Err(status) if is_read_only_mode(status.message()) => {
+                self.shared
+                    .has_refused_health
+                    .store(true, Ordering::Relaxed);
+                return Ok(());
+            }
+            Err(status) => return Err(self.believe(self.refusal(grpc, &status)).await),
+        };
         let mut status = 0;
         for field in Fields::of(&reply) {
             if let (1, value) = field? {

@@ -11,8 +11,10 @@ use reqwest::StatusCode;
 use tonic::{Code, Status};
 
 use super::compression::{ENCODING, Link, unpack};
+use super::status::{GATEWAY_STATUS, limit_in};
 use crate::pipe::{Buffer, Buffers};
 use crate::weaviate::http::text::innermost;
+use crate::weaviate::http::throttle::Throttle;
 use crate::weaviate::http::tls::TlsProblem;
 use crate::weaviate::http::transfer::{Lost, Transfer};
 
@@ -36,11 +38,19 @@ pub(super) struct Call {
     pub limit: usize,
     pub buffers: Buffers,
     pub link: Link,
+    pub throttle: Arc<Throttle>,
 }
 
 impl Call {
-    /// Sends a message and returns the message of the reply.
+    /// Sends a message at the pace that the server allows, and returns the message of the reply.
     pub async fn make(&self, message: Bytes) -> Result<Bytes, Status> {
+        let pass = self.throttle.enter().await;
+        let answer = self.send(message).await;
+        pass.end(answer.as_ref().err().and_then(limit_in));
+        answer
+    }
+
+    async fn send(&self, message: Bytes) -> Result<Bytes, Status> {
         let packed = self.link.pack(&message);
         if packed.is_some() || self.link.wants_packed_replies() {
             let body = packed.map_or_else(|| framed(message.clone(), false), |it| framed(it, true));
@@ -151,6 +161,9 @@ fn of_http(status: StatusCode, headers: &HeaderMap) -> Status {
         _ => Code::Unknown,
     };
     let mut answer = Status::new(code, format!("returned {status} without a gRPC status"));
+    answer
+        .metadata_mut()
+        .insert(GATEWAY_STATUS, status.as_u16().into());
     let asked = headers
         .get(RETRY_AFTER)
         .and_then(|asked| asked.to_str().ok());

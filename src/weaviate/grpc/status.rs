@@ -8,7 +8,11 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::read_only::is_read_only;
 use crate::weaviate::http::reply::parse_retry_after;
 use crate::weaviate::http::text::clean;
+use crate::weaviate::http::throttle::Limit;
 use crate::weaviate::http::tls::TlsProblem;
+
+/// In the metadata of a status that stands for the reply of a gateway: the HTTP status of that reply.
+pub(super) const GATEWAY_STATUS: &str = "gateway-status";
 
 impl Client {
     /// Converts a status by its code. If the server uses the same code for everything, the text decides.
@@ -66,6 +70,29 @@ impl Client {
             _ => refused("refused"),
         }
     }
+}
+
+fn gateway_status(status: &Status) -> Option<u16> {
+    let text = status.metadata().get(GATEWAY_STATUS)?;
+    text.to_str().ok()?.parse().ok()
+}
+
+/// Set if a limit on requests may have refused the call.
+pub(super) fn limit_in(status: &Status) -> Option<Limit> {
+    match (gateway_status(status), status.code()) {
+        (Some(429), _) => Some(Limit::Stated),
+        (Some(503), _) => Some(Limit::Suspected),
+        (None, Code::ResourceExhausted) if status.details().is_empty() && !is_too_large(status) => {
+            Some(Limit::Stated)
+        }
+        _ => None,
+    }
+}
+
+/// True if a gateway has no route for the call. Some translate their 404, but only the server gives a reason.
+pub(super) fn is_unrouted(status: &Status) -> bool {
+    status.code() == Code::Unimplemented
+        && (gateway_status(status).is_some() || status.message().is_empty())
 }
 
 pub(super) fn is_unauthorised(status: &Status) -> bool {

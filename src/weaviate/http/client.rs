@@ -1,7 +1,7 @@
 //! Sends a request and reads its reply up to a maximum size.
 //!
-//! This module does not retry, with one exception: after status 401, the request is repeated once if there is a new
-//! key. Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
+//! A request is repeated only if a limit has refused it, or once after status 401 if there is a new key.
+//! Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
 //! because they could send the key to another host.
 
 use std::collections::BTreeSet;
@@ -14,6 +14,7 @@ use bytes::{Bytes, BytesMut};
 use reqwest::{Method, StatusCode, header};
 
 use crate::error::{Error, Kind, Reaction, Result};
+use crate::retry::Policy;
 use crate::sync::{Mutex, erased};
 use crate::weaviate::api::capabilities::Release;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
@@ -27,6 +28,7 @@ use crate::weaviate::replicas::state::ReplicatedCollections;
 
 mod far;
 pub(in crate::weaviate) mod learnt;
+mod repeats;
 
 use far::FAR;
 use learnt::{Answers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
@@ -113,6 +115,8 @@ pub struct Client {
     /// The average size of the objects listed last over REST, in bytes; 0 before the first listing.
     usual_object: AtomicUsize,
     gate: Option<Gate>,
+    /// Set once requests that a limit refuses are repeated.
+    policy: OnceLock<Policy>,
 }
 
 /// The maximum size of a reply, which depends on the request.
@@ -181,6 +185,7 @@ impl Client {
             usual_object: AtomicUsize::new(0),
             connection: connection.clone(),
             gate: None,
+            policy: OnceLock::new(),
         })
     }
 
@@ -246,6 +251,7 @@ impl Client {
         Ok(Client {
             replicated: self.replicated.clone(),
             gate: self.gate.clone(),
+            policy: self.policy.clone(),
             shared: self.shared.clone(),
             ..Client::after(self.is_successor.then_some(self), &connection, self.role)?
                 .with_replicas(&self.replicas)?
@@ -319,7 +325,7 @@ impl Client {
             self.grpc.get_or_init(|| grpc.clone());
             return Ok(());
         }
-        let grpc = Grpc::new(&self.connection, address, limit)?;
+        let grpc = self.new_grpc(address, limit)?;
         let (began, mut checked) = (Instant::now(), self.check_grpc(&grpc).await);
         // With `Auto` the caller does not retry. A port that stays silent is waited for only once.
         for _ in 0..2 {
@@ -446,7 +452,36 @@ impl Client {
         self.judge(reply)
     }
 
+    /// Sends a request at the pace that the server allows, and returns its reply with any status.
     pub(in crate::weaviate) async fn exchange(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<Bytes>,
+        patience: Patience,
+    ) -> Result<Reply> {
+        // On the heap, because every call of the server has this future within its own.
+        erased(async move {
+            let mut repeats = None;
+            loop {
+                let pass = self.shared.throttle.enter().await;
+                let reply = self.exchange_once(method, path, body.clone(), patience);
+                let reply = reply.await?;
+                let limit = reply.limit();
+                pass.end(limit);
+                let Some(limit) = limit else {
+                    return Ok(reply);
+                };
+                let repeats = repeats.get_or_insert_with(|| self.repeats(patience));
+                if !repeats.wait(limit, self.unavailable(&reply)).await {
+                    return Ok(reply);
+                }
+            }
+        })
+        .await
+    }
+
+    async fn exchange_once(
         &self,
         method: &Method,
         path: &str,
@@ -472,16 +507,12 @@ impl Client {
             longest_reply(path)
         };
         let mut transfer = Transfer::new(silence);
-        // On the heap, because every call of the server has this future within its own.
-        Box::pin(async move {
-            let began = Instant::now();
-            let response = transfer.send(request, body.as_slice()).await;
-            let response = response.map_err(|why| self.lost(why))?;
-            self.is_near
-                .fetch_or(began.elapsed() < FAR, Ordering::Relaxed);
-            self.read(transfer, response, longest).await
-        })
-        .await
+        let began = Instant::now();
+        let response = transfer.send(request, body.as_slice()).await;
+        let response = response.map_err(|why| self.lost(why))?;
+        self.is_near
+            .fetch_or(began.elapsed() < FAR, Ordering::Relaxed);
+        self.read(transfer, response, longest).await
     }
 
     async fn read(

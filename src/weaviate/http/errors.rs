@@ -27,6 +27,7 @@ impl Client {
         }
         if status.is_success() {
             self.is_met.store(true, Ordering::Relaxed);
+            self.shared.routes.has_rest.store(true, Ordering::Relaxed);
             self.key.note_accepted();
             return Ok(reply);
         }
@@ -47,22 +48,29 @@ impl Client {
             300..=399 => Error::new(self.role().refused(), message("redirects elsewhere"))
                 .with_hint("pass the final address with --url; redirects are not followed, to protect the key"),
             413 => Error::new(self.role().refused(), message("rejects the request as too large")).with_reaction(Reaction::TooLarge),
-            429 if said.contains("USAGE_LIMIT_EXCEEDED") || reply.is_usage_limit() => {
+            429 if reply.is_usage_limit() => {
                 Error::new(self.role().refused(), message("has reached a usage limit"))
                     .with_hint("raise the usage limit of the server; retrying does not help")
             }
             400 if was_cut(&said) => Error::timed_out(message("received an incomplete request")),
             // 408, 504 and 524 mean that a proxy waited too long for the server, or the server for the request.
-            408 | 504 | 524 => Error::transient(message(&reply.unavailable()))
+            408 | 504 | 524 => self.unavailable(&reply)
                 .with_reaction(Reaction::TimedOut { after: reply.retry_after }),
             // Cloudflare uses statuses from 520 for errors of the server behind it.
-            425 | 429 | 502 | 503 | 520..=523 | 530 => Error::transient(message(&reply.unavailable()))
-                .with_reaction(Reaction::Transient { after: reply.retry_after }),
+            425 | 429 | 502 | 503 | 520..=523 | 530 => self.unavailable(&reply),
             500 if is_read_only(&said) => Error::transient(message("is read-only")),
             500 => Error::transient(message("failed")).with_reaction(Reaction::Suspect),
             501 | 505..=599 => Error::new(self.role().refused(), message("failed")),
             _ => return Ok(reply),
         })
+    }
+
+    /// The error for a status that asks to try again later.
+    pub(super) fn unavailable(&self, reply: &Reply) -> Error {
+        let (what, said) = (reply.unavailable(), said_suffix(&reply.words()));
+        let after = reply.retry_after;
+        Error::transient(format!("{} {what}: {}{said}", self.address(), reply.status))
+            .with_reaction(Reaction::Transient { after })
     }
 
     /// The error for a path that does not exist, although every Weaviate has it.
@@ -78,7 +86,7 @@ impl Client {
     /// The error for a reply that does not come from Weaviate. If Weaviate was reached before, it is transient;
     /// otherwise the address is wrong.
     fn not_weaviate(&self, message: &str) -> Error {
-        match self.is_met.load(Ordering::Relaxed) {
+        match self.shared.routes.has_rest.load(Ordering::Relaxed) {
             true => Error::transient(message),
             false => Error::new(self.role().refused(), message).with_hint(
                 "check --url: host, port, and the path below which Weaviate is served, if there is one",

@@ -9,6 +9,7 @@ pub(super) mod read_only;
 pub(in crate::weaviate) mod reply;
 pub(super) mod secret;
 pub(super) mod text;
+pub(super) mod throttle;
 pub(in crate::weaviate) mod tls;
 pub(super) mod transfer;
 pub(super) mod trust;

@@ -7,6 +7,7 @@ use reqwest::StatusCode;
 
 use crate::retry::LONGEST_ASKED;
 use crate::weaviate::http::text::clean;
+use crate::weaviate::http::throttle::Limit;
 use crate::weaviate::http::web_page::describe as describe_page;
 
 /// Replies up to this size are read without reserving memory.
@@ -70,10 +71,18 @@ impl Reply {
         !body.is_empty() && !matches!(body[0], b'{' | b'[' | b'"')
     }
 
+    /// True for a limit on what the server may hold, which does not pass.
     pub fn is_usage_limit(&self) -> bool {
-        serde_json::from_slice::<serde_json::Value>(&self.body).is_ok_and(|value| {
-            value.get("errorCode").and_then(|code| code.as_str()) == Some("USAGE_LIMIT_EXCEEDED")
-        })
+        self.start().contains("USAGE_LIMIT_EXCEEDED")
+    }
+
+    /// Set if a limit on requests may have refused this one.
+    pub fn limit(&self) -> Option<Limit> {
+        match self.status {
+            StatusCode::TOO_MANY_REQUESTS if !self.is_usage_limit() => Some(Limit::Stated),
+            StatusCode::SERVICE_UNAVAILABLE if self.is_foreign() => Some(Limit::Suspected),
+            _ => None,
+        }
     }
 }
 

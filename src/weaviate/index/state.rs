@@ -205,9 +205,9 @@ impl Client {
         if count("failed") > 0 {
             let why = reply.pointer("/results/objects/0/errors/error/0/message");
             let why = why.and_then(Value::as_str).unwrap_or_default();
-            return Err(Error::transient(format!(
-                "the server cannot {doing} now: {why}"
-            )));
+            let error = Error::transient(format!("the server cannot {doing} now: {why}"));
+            self.note_refusing_replica(&error);
+            return Err(error);
         }
         Ok(count("successful") > 0 && count("successful") >= count("limit"))
     }

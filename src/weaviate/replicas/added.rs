@@ -105,7 +105,9 @@ impl Client {
             .exchange(&Method::GET, path, None, Patience::Read)
             .await
         {
-            Ok(reply) if reply.status == StatusCode::NOT_FOUND => return Ok(T::default()),
+            Ok(reply) if reply.status == StatusCode::NOT_FOUND => {
+                return self.expect_ready().await.map(|()| T::default());
+            }
             Ok(reply) if reply.status == StatusCode::UNAUTHORIZED => self.get(path).await,
             reply => reply.and_then(|reply| self.judge(reply)),
         };

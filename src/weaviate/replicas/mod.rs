@@ -11,6 +11,7 @@ mod added;
 pub(super) mod nodes;
 pub(super) mod object;
 pub(super) mod options;
+mod refusing;
 pub(super) mod spread;
 pub(super) mod stamps;
 pub(super) mod state;

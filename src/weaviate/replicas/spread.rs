@@ -50,6 +50,10 @@ impl Client {
         let (Some(collection), Some(first)) = (self.checked(name), keys.first()) else {
             return Ok(Vec::new());
         };
+        // A quorum has every write, and the job ends incomplete.
+        if self.has_refusing_replica() {
+            return Ok(Vec::new());
+        }
         if !self.check_all_up(&collection, &first.tenant).await? {
             self.note_unknown_nodes(name);
         }

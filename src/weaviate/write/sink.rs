@@ -272,6 +272,7 @@ impl CollectionSink {
         let displaced = Box::pin(self.displace(batch, &range)).await?;
         let outcomes = self.store(&mut batch.request, &range).await;
         if let Some(error) = outcomes.as_ref().err().filter(|it| it.is_transient()) {
+            self.client.note_refusing_replica(error);
             batch.doubt_range(range.clone());
             batch.displacements = match error.reaction() {
                 // Further writes would blur the search for the object that causes it.

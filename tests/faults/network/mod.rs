@@ -12,6 +12,7 @@ mod elsewhere;
 mod ends;
 mod far;
 mod first_reset;
+mod gateways;
 mod grpc;
 mod hostile;
 mod keys;

@@ -66,7 +66,7 @@ impl Client {
             let path = format!("schema/{name}");
             let look = self.exchange(&Method::GET, &path, None, Patience::Read);
             match erased(self.ask_both(look, self.expect_ready())).await {
-                Ok((reply, ())) if reply.status == StatusCode::NOT_FOUND => {
+                Ok((reply, ())) if reply.status == StatusCode::NOT_FOUND && !reply.is_foreign() => {
                     return Ok(Collection::Missing);
                 }
                 Ok(_) => {}

@@ -1,10 +1,13 @@
 //! What a client remembers about its server: which calls it does not support, and which replicas were missing.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+
+use crate::weaviate::grpc::Method;
+use crate::weaviate::http::throttle::Throttle;
 
 /// What the clients of one command share about their server.
 #[derive(Default)]
@@ -14,6 +17,28 @@ pub(crate) struct SharedFacts {
     pub(in crate::weaviate) may_be_cluster: OnceLock<bool>,
     /// Their requests to change definitions, tenants, shards or aliases.
     pub(in crate::weaviate) schema_changes: AtomicU64,
+    pub(in crate::weaviate) throttle: Arc<Throttle>,
+    pub(in crate::weaviate) routes: Routes,
+    /// True if a node has refused gRPC's check of health because of its operational mode.
+    pub(in crate::weaviate) has_refused_health: AtomicBool,
+}
+
+/// The routes on which the server has answered. A gateway that no longer knows one of them has lost the server for a while.
+#[derive(Default)]
+pub(in crate::weaviate) struct Routes {
+    pub has_rest: AtomicBool,
+    /// One bit for each method of gRPC.
+    methods: AtomicU8,
+}
+
+impl Routes {
+    pub fn add(&self, method: Method) {
+        self.methods.fetch_or(1 << method as u8, Ordering::Relaxed);
+    }
+
+    pub fn has(&self, method: Method) -> bool {
+        self.methods.load(Ordering::Relaxed) & (1 << method as u8) != 0
+    }
 }
 
 /// What the next client need not ask again, unless a request has failed: the server may have been restarted.
@@ -52,6 +77,10 @@ impl CountMethods {
 pub(in crate::weaviate) struct MissingReplicas {
     pub lacking: OnceLock<String>,
     pub is_reported: AtomicBool,
+    /// True if a missing replica is on a node that is up and refuses requests.
+    pub is_refusing: AtomicBool,
+    /// True if the nodes were asked about maintenance since the last failure.
+    pub are_asked: AtomicBool,
 }
 
 /// When gRPC is tried again after it was unreachable. The cost of the attempts stays a small share of the job.

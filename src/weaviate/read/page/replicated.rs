@@ -148,6 +148,7 @@ impl Client {
         if self.lists_each_node() {
             return self.stamps_of_nodes(request).await;
         }
+        Box::pin(self.look_for_maintenance(collection, request.tenant)).await?;
         let stamps = self.stamps_at(self.highest_level(), request, &[]).await?;
         let inconsistent = stamps
             .iter()

@@ -1,0 +1,52 @@
+//! Detects a server whose `OPERATIONAL_MODE` refuses all writes. It still calls itself and its shards ready (1.39).
+
+use std::sync::atomic::Ordering;
+
+use serde::Deserialize;
+
+use crate::error::{Error, Result};
+use crate::weaviate::http::client::Client;
+
+/// True if this is the server's text for a write under `OPERATIONAL_MODE=ReadOnly` or `ScaleOut`.
+pub(in crate::weaviate) fn is_read_only_mode(said: &str) -> bool {
+    said.contains("mode is enabled temporally at the config level: write operations")
+}
+
+/// The values of `OPERATIONAL_MODE` under which a node refuses every write.
+pub(in crate::weaviate) const READ_ONLY_MODES: [&str; 2] = ["ReadOnly", "ScaleOut"];
+
+pub(in crate::weaviate) const END_THE_MODE: &str =
+    "set OPERATIONAL_MODE=ReadWrite on the server when it is to accept writes again";
+
+/// True for the error that names the nodes in such a mode.
+pub(crate) fn is_about_mode(error: &Error) -> bool {
+    error.hint() == Some(END_THE_MODE)
+}
+
+impl Client {
+    /// True if the operational mode of every node refuses writes, so that no tenant can be activated.
+    pub(crate) async fn is_in_read_only_mode(&self) -> Result<bool> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Node {
+            operational_mode: Option<String>,
+        }
+        #[derive(Deserialize)]
+        struct Nodes {
+            nodes: Vec<Node>,
+        }
+        let has_refused = self.shared.has_refused_health.load(Ordering::Relaxed);
+        if self.reaches_grpc() && !has_refused {
+            return Ok(false);
+        }
+        let Nodes { nodes } = match self.get("nodes").await {
+            Ok(reply) if reply.status.is_success() => self.parse("list nodes", &reply)?,
+            Err(error) if error.is_transient() => return Err(error),
+            // The key may not see the nodes.
+            _ => return Ok(has_refused),
+        };
+        let modes = Vec::from_iter(nodes.into_iter().filter_map(|it| it.operational_mode));
+        let is_read_only = |mode: &String| READ_ONLY_MODES.contains(&mode.as_str());
+        Ok(!modes.is_empty() && modes.iter().all(is_read_only))
+    }
+}

@@ -1,0 +1,101 @@
+//! Repeats the single request that a limit has refused. If its caller did that, it would repeat all requests of its step,
+//! and reach the limit again before the last one.
+//!
+//! Only the caller can check what may have changed during an outage or a long wait, so it gets those failures.
+
+use std::time::{Duration, Instant};
+
+use super::Client;
+use crate::error::{Error, Reaction};
+use crate::retry::{Policy, Tries};
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::throttle::Limit;
+
+/// Some requests only save time, and must not hold up a job for as long as it would retry.
+const MOST_REPEATS: u32 = 10;
+/// A write relies on checks that came before it.
+const FOR_WRITES: Duration = Duration::from_secs(10);
+/// No server restarts in this time.
+const FOR_SUSPECTED_LIMITS: Duration = Duration::from_secs(2);
+
+/// The repetitions of one request.
+pub(in crate::weaviate) struct Repeats<'a> {
+    tries: Option<Tries<'a>>,
+    patience: Patience,
+    count: u32,
+    began: Instant,
+}
+
+impl Client {
+    /// From now on, a request that a limit refuses is repeated with the delays of this policy.
+    pub(crate) fn repeat_limited_requests(&self, policy: Policy) {
+        self.policy.get_or_init(|| policy);
+    }
+
+    /// Call it at the first refusal of a request.
+    pub(in crate::weaviate) fn repeats(&self, patience: Patience) -> Repeats<'_> {
+        Repeats {
+            tries: self.policy.get().map(|it| it.tries("send a request")),
+            patience,
+            count: 0,
+            began: Instant::now(),
+        }
+    }
+}
+
+impl Repeats<'_> {
+    /// Waits for the next attempt; false if there is none.
+    pub async fn wait(&mut self, limit: Limit, refusal: Error) -> bool {
+        let asked = match refusal.reaction() {
+            Reaction::Transient { after } => after.unwrap_or_default(),
+            _ => return false,
+        };
+        self.count += 1;
+        let is_due = self.count <= MOST_REPEATS
+            && self.began.elapsed() + asked < longest(limit, self.patience);
+        match self.tries.as_mut().filter(|_| is_due) {
+            Some(tries) => tries.pause(refusal).await.is_ok(),
+            None => false,
+        }
+    }
+}
+
+/// How long a request is repeated.
+fn longest(limit: Limit, patience: Patience) -> Duration {
+    match (limit, patience) {
+        (Limit::Stated, Patience::Write) => FOR_WRITES,
+        (Limit::Stated, _) => Duration::MAX,
+        // It may have had an effect.
+        (Limit::Suspected, Patience::Write) => Duration::ZERO,
+        (Limit::Suspected, _) => FOR_SUSPECTED_LIMITS,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::weaviate::{Connection, Role};
+
+    #[tokio::test]
+    async fn a_write_is_repeated_only_soon_and_only_if_it_had_no_effect() {
+        let client = Client::new(&Connection::to("http://localhost:1"), Role::Target).unwrap();
+        client.repeat_limited_requests(Policy {
+            first_delay: Duration::ZERO,
+            patience: Some(Duration::from_millis(200)),
+            ..Policy::default()
+        });
+        let minute = Some(Duration::from_secs(60));
+        for (limit, patience, after, is_repeated) in [
+            (Limit::Stated, Patience::Write, None, true),
+            (Limit::Stated, Patience::Write, minute, false),
+            (Limit::Suspected, Patience::Write, None, false),
+            (Limit::Stated, Patience::Read, minute, true),
+            (Limit::Suspected, Patience::Read, None, true),
+            (Limit::Suspected, Patience::Read, minute, false),
+        ] {
+            let refusal = Error::transient("busy").with_reaction(Reaction::Transient { after });
+            let found = client.repeats(patience).wait(limit, refusal).await;
+            assert_eq!(found, is_repeated, "{limit:?}, {after:?}");
+        }
+    }
+}

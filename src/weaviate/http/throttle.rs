@@ -1,0 +1,226 @@
+//! Slows down the requests to a server whose gateway limits their rate or their number, over REST and gRPC together.
+//!
+//! No refusal says which limit was reached. If other requests are in flight, fewer are sent at once; if the refused one was
+//! alone, requests get a gap between them. Both limits ease again with each answer. Before the first refusal nothing waits.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::sync::Mutex;
+
+const FIRST_GAP: Duration = Duration::from_millis(10);
+const SHORTEST_GAP: Duration = Duration::from_millis(1);
+const LONGEST_GAP: Duration = Duration::from_secs(2);
+/// Each answer shortens the gap by this fraction.
+const EASING: u32 = 32;
+/// The number of answers after which one more request is sent at once. It doubles each time that proves too much.
+const FEWEST_ANSWERS: u32 = 8;
+const MOST_ANSWERS: u32 = 256;
+/// From this number of requests at once on, there is no limit.
+const WIDEST: usize = 64;
+/// A request that hangs keeps the others waiting for no longer than this.
+const LONGEST_WAIT: Duration = Duration::from_secs(10);
+
+/// How a reply shows that a limit has refused the request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::weaviate) enum Limit {
+    /// Status 429 or its equivalent in gRPC. The request has had no effect.
+    Stated,
+    /// A gateway's own status 503, which nginx uses for its limits by default. It may also mean that the server is down, or
+    /// has failed during the request.
+    Suspected,
+}
+
+/// The pace of all requests of a command to one server.
+#[derive(Default)]
+pub(in crate::weaviate) struct Throttle {
+    state: Mutex<State>,
+    /// Keeps waiting requests in order.
+    queue: tokio::sync::Mutex<()>,
+    freed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    in_flight: usize,
+    /// The most requests at once; `None` without a limit.
+    width: Option<usize>,
+    /// The answers since the width has changed, and how many make it grow.
+    answers: u32,
+    answers_to_widen: u32,
+    /// True if the last change of the width was an increase.
+    is_widened: bool,
+    /// The time between the starts of two requests.
+    gap: Duration,
+    /// True if a request was answered since the gap has grown. So an outage lengthens it only once.
+    is_answered: bool,
+    next_start: Option<Instant>,
+}
+
+/// A request in flight, until it is dropped.
+pub(in crate::weaviate) struct Pass(Arc<Throttle>);
+
+impl Throttle {
+    /// Waits until a request may start.
+    pub async fn enter(self: &Arc<Self>) -> Pass {
+        {
+            let mut state = self.state.lock();
+            if state.width.is_none() && state.gap.is_zero() {
+                state.in_flight += 1;
+                return Pass(self.clone());
+            }
+        }
+        Box::pin(self.wait_in_turn()).await
+    }
+
+    async fn wait_in_turn(self: &Arc<Self>) -> Pass {
+        let _turn = self.queue.lock().await;
+        loop {
+            let freed = pin!(self.freed.notified());
+            if self.state.lock().has_room() || timeout(LONGEST_WAIT, freed).await.is_err() {
+                break;
+            }
+        }
+        let next_start = self.state.lock().next_start;
+        if let Some(start) = next_start.filter(|it| *it > Instant::now()) {
+            sleep_until(start).await;
+        }
+        let mut state = self.state.lock();
+        state.in_flight += 1;
+        state.next_start = Some(Instant::now() + state.gap);
+        Pass(self.clone())
+    }
+}
+
+impl Pass {
+    /// Ends a request that has got a reply.
+    pub fn end(self, limit: Option<Limit>) {
+        let mut state = self.0.state.lock();
+        match limit {
+            Some(_) => state.slow_down(),
+            None => state.ease(),
+        }
+    }
+}
+
+impl Drop for Pass {
+    fn drop(&mut self) {
+        self.0.state.lock().in_flight -= 1;
+        self.0.freed.notify_waiters();
+    }
+}
+
+impl State {
+    fn has_room(&self) -> bool {
+        self.width.is_none_or(|width| self.in_flight < width)
+    }
+
+    /// The refused request is still counted as in flight.
+    fn slow_down(&mut self) {
+        let others = self.in_flight - 1;
+        if others == 0 {
+            if std::mem::take(&mut self.is_answered) {
+                self.gap = (self.gap * 3 / 2).clamp(FIRST_GAP, LONGEST_GAP);
+            }
+        } else {
+            let factor = 1 + u32::from(std::mem::take(&mut self.is_widened));
+            self.answers_to_widen =
+                (self.answers_to_widen * factor).clamp(FEWEST_ANSWERS, MOST_ANSWERS);
+            self.width = Some(self.width.map_or(others, |width| width.min(others)));
+            self.answers = 0;
+        }
+    }
+
+    fn ease(&mut self) {
+        self.is_answered = true;
+        self.gap -= self.gap / EASING;
+        if self.gap < SHORTEST_GAP {
+            self.gap = Duration::ZERO;
+        }
+        let Some(width) = self.width else {
+            return;
+        };
+        self.answers += 1;
+        if self.answers >= self.answers_to_widen {
+            if self.is_widened {
+                self.answers_to_widen = FEWEST_ANSWERS.max(self.answers_to_widen / 2);
+            }
+            (self.answers, self.is_widened) = (0, true);
+            self.width = Some(width + 1).filter(|it| *it < WIDEST);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn alone() -> State {
+        State {
+            in_flight: 1,
+            ..State::default()
+        }
+    }
+
+    #[test]
+    fn the_gap_settles_near_the_limit_with_few_refusals() {
+        for per_second in [1, 10, 200] {
+            let (mut state, allowed) = (alone(), Duration::from_secs(1) / per_second);
+            let (mut time, mut refusals) = (Duration::ZERO, 0);
+            for _ in 0..1_000 {
+                state.ease();
+                time += state.gap.max(allowed);
+                if state.gap < allowed {
+                    refusals += 1;
+                    state.slow_down();
+                }
+            }
+            assert!(refusals < 100, "{per_second}: {refusals}");
+            assert!(time < allowed * 1_500, "{per_second}: {time:?}");
+        }
+    }
+
+    #[test]
+    fn an_outage_slows_down_once_and_is_forgotten() {
+        let mut state = State::default();
+        state.ease();
+        for in_flight in (1..=8).rev().chain([1; 100]) {
+            state.in_flight = in_flight;
+            state.slow_down();
+        }
+        assert_eq!((state.width, state.gap), (Some(1), FIRST_GAP));
+        (0..WIDEST as u32 * FEWEST_ANSWERS).for_each(|_| state.ease());
+        assert_eq!((state.width, state.gap), (None, Duration::ZERO));
+    }
+
+    #[test]
+    fn a_limit_on_connections_is_tried_ever_more_rarely() {
+        let (mut state, mut refusals) = (State::default(), 0);
+        for _ in 0..1_000 {
+            if state.width != Some(3) {
+                state.in_flight = 4;
+                state.slow_down();
+                refusals += 1;
+            }
+            state.ease();
+        }
+        assert_eq!((refusals, state.gap), (8, Duration::ZERO));
+    }
+
+    #[tokio::test]
+    async fn a_request_waits_until_another_one_has_ended() {
+        let throttle = Arc::<Throttle>::default();
+        let first = throttle.enter().await;
+        throttle.enter().await.end(Some(Limit::Stated));
+        let mut second = pin!(throttle.enter());
+        assert!(second.as_mut().now_or_never().is_none());
+        drop(first);
+        assert!(second.now_or_never().is_some());
+    }
+}

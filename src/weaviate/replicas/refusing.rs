@@ -1,0 +1,102 @@
+//! Detects a replica that refuses requests although its node is up: it is read-only, or its node is in `MAINTENANCE_NODES`.
+//!
+//! The cluster calls such a node healthy, and applications still write at QUORUM. Only level ALL fails (1.39). For a client
+//! that may continue without a replica, this one counts as missing, so later requests use QUORUM.
+
+use std::sync::atomic::Ordering;
+
+use crate::error::{Error, Result};
+use crate::model::{Key, ObjectId, Tenant};
+use crate::weaviate::api::calls::ObjectRequest;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::replicas::state::Replicated;
+
+const IN_MAINTENANCE: &str = "a node with a replica is in maintenance mode";
+
+impl Client {
+    /// Learns from a failed request whether a replica refuses.
+    pub(in crate::weaviate) fn note_refusing_replica(&self, error: &Error) {
+        if let Some(why) = refusal_in(error.message()).filter(|_| self.allows_degraded()) {
+            self.continue_without_replica(why);
+        }
+    }
+
+    fn continue_without_replica(&self, why: &str) {
+        self.missing.lacking.get_or_init(|| why.to_owned());
+        self.missing.is_refusing.store(true, Ordering::Relaxed);
+    }
+
+    /// True if the job continues without a replica that no write can repair.
+    pub(in crate::weaviate) fn has_refusing_replica(&self) -> bool {
+        self.missing.is_refusing.load(Ordering::Relaxed)
+    }
+
+    /// Call it before a listing at level ALL, which would wait for a node in maintenance until it times out. A request to
+    /// one replica fails at once.
+    pub(in crate::weaviate) async fn look_for_maintenance(
+        &self,
+        collection: &Replicated,
+        tenant: &Tenant,
+    ) -> Result<()> {
+        let is_due = self.allows_degraded()
+            && self.degraded().is_none()
+            && !self.missing.are_asked.load(Ordering::Relaxed);
+        if is_due {
+            let key = Key::of(ObjectId::MAX).in_tenant(tenant);
+            let request = ObjectRequest::times(&collection.name, &key);
+            // A node in maintenance need not hold a replica.
+            if let Some(poll) = self.poll(collection, request).await?
+                && poll.answers() < collection.settings().factor
+                && poll
+                    .failure
+                    .is_some_and(|it| is_in_maintenance(it.message()))
+            {
+                self.continue_without_replica(IN_MAINTENANCE);
+            }
+            self.missing.are_asked.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
+
+fn is_in_maintenance(said: &str) -> bool {
+    said.contains("418 Maintenance mode") || said.contains("server is in maintenance mode")
+}
+
+/// Why a replica refuses, if the server's text about a consistency level says so.
+fn refusal_in(said: &str) -> Option<&'static str> {
+    let is_of_level = said.contains("cannot reach enough replicas")
+        || said.contains("cannot achieve consistency level");
+    if is_of_level && is_in_maintenance(said) {
+        return Some(IN_MAINTENANCE);
+    }
+    // If no majority accepts writes, QUORUM fails, too.
+    let (required, rest) = said
+        .split_once(": required ")?
+        .1
+        .split_once(" replicas, got ")?;
+    let (got, cause) = rest.split_once(':')?;
+    let has_majority = got.parse::<u32>().ok()? > required.parse::<u32>().ok()? / 2;
+    (has_majority && cause.contains(": read only \"")).then_some("a replica is read-only")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_minority_that_is_read_only_counts_as_missing() {
+        for (required, got, cause, is_missing) in [
+            (3, 2, r#"read only "s""#, true),
+            (3, 1, r#"read only "s""#, false),
+            (2, 1, r#"read only "s""#, false),
+            (3, 2, "context deadline exceeded", false),
+        ] {
+            let said = format!(
+                r#"cannot reach enough replicas: required {required} replicas, got {got}: replica "a": "a": {cause}"#
+            );
+            assert_eq!(refusal_in(&said).is_some(), is_missing, "{said}");
+        }
+        assert_eq!(refusal_in("store is read-only due to: disk usage"), None);
+    }
+}

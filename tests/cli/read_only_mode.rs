@@ -1,0 +1,97 @@
+//! A server with `OPERATIONAL_MODE=ReadOnly`. The texts are those of 1.39.
+
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
+use serde_json::json;
+use support::program::{Moment, World};
+
+const REFUSAL: &str = "read-only mode is enabled temporally at the config level: write operations are not allowed during this time";
+
+/// Two active tenants and an inactive one, with ten objects each.
+fn read_only() -> World {
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    for tenant in ["amber", "blue", "coral"] {
+        world.store().add_tenant("Article", tenant, Activity::Hot);
+    }
+    world.store().fill("Article", 30, 4, 1);
+    world
+        .store()
+        .set_activity("Article", "blue", Activity::Cold);
+    let nodes =
+        json!({"nodes": [{"name": "node1", "status": "HEALTHY", "operationalMode": "ReadOnly"}]});
+    let refusal = json!({"error": [{"message": REFUSAL}]});
+    for (method, path, status, body) in [
+        ("GET", "/v1/nodes", 200, nodes.to_string()),
+        ("PUT", "/v1/schema", 503, refusal.to_string()),
+        ("POST", "/grpc.health", 503, REFUSAL.to_owned()),
+    ] {
+        let fault = Fault::Status {
+            status,
+            retry_after: None,
+            body,
+        };
+        world
+            .sandbox
+            .faults()
+            .add(Rule::new(method, path, When::Always, fault));
+    }
+    world
+}
+
+fn assert_has_active_tenants(world: &World) {
+    world.sandbox.faults().clear();
+    let (folder, archives) = (world.at("backups"), world.archives("backups"));
+    assert_eq!(archives.len(), 1);
+    world.run(&format!("col restore {folder}/{} --name Copy", archives[0]));
+    assert_eq!(world.store().dump("Copy").len(), 20);
+}
+
+#[test]
+fn a_backup_has_the_active_tenants_and_is_incomplete() {
+    for transport in ["rest", "grpc"] {
+        let world = read_only();
+        let words = format!(
+            "col backup Article --activate-tenants --verify --retry-for 1s --transport {transport}"
+        );
+        let ended = world.run(&words).with(3);
+        assert!(
+            ended.stderr.contains("refuses to activate tenants: blue"),
+            "{ended:#?}"
+        );
+        assert_eq!(world.sandbox.count("PUT", "/"), 0);
+        assert_has_active_tenants(&world);
+    }
+}
+
+#[test]
+fn such_a_backup_stays_incomplete_if_it_continues_after_the_mode_has_ended() {
+    let world = read_only();
+    let words = "col backup Article --activate-tenants --transport grpc --batch-size 2 --resume --retry-for 1s";
+    world.run_killed(
+        words,
+        8,
+        ("POST", "/weaviate.v1.Weaviate/Search"),
+        Moment::Before,
+    );
+    assert!(world.unfinished().is_some());
+    world.sandbox.faults().clear();
+    let ended = world.run(words).with(3);
+    assert!(
+        ended.stderr.contains("refuses to activate tenants: blue"),
+        "{ended:#?}"
+    );
+}
+
+#[test]
+fn health_names_the_mode() {
+    let ended = read_only().run("health --transport grpc").with(0);
+    assert!(
+        ended
+            .stdout
+            .contains("OPERATIONAL_MODE=ReadOnly refuses all writes on node1"),
+        "{ended:#?}"
+    );
+    assert!(!ended.stdout.contains("unknown"), "{ended:#?}");
+}
