@@ -41,7 +41,18 @@ impl Client {
     /// The number of objects. If gRPC is confirmed, gRPC counts them. To check objects that were read over gRPC, use
     /// [`Client::counts_of`] instead.
     pub async fn count(&self, name: &CollectionName, tenant: &Tenant) -> Result<u64> {
-        self.count_these(&Counted::all(name, tenant)).await
+        self.look_for_maintenance(name, tenant).await?;
+        self.count_these(&self.all_objects(name, tenant)).await
+    }
+
+    /// The server asks every replica for a count without a filter, and only one for a count with a filter (1.39).
+    fn all_objects<'a>(&self, name: &'a CollectionName, tenant: &'a Tenant) -> Counted<'a> {
+        let avoids_node = self.missing.is_in_maintenance.load(Ordering::Relaxed);
+        let (after, until) = (None, ObjectId::MAX);
+        Counted {
+            ids: avoids_node.then_some(Ids { after, until }),
+            ..Counted::all(name, tenant)
+        }
     }
 
     /// The number of objects with an id after `after` and up to `until`. Only ids are evaluated, so this also works
@@ -99,7 +110,8 @@ impl Client {
 
     /// Counts at least the first of these tenants, and possibly more.
     async fn count_some(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
-        let some = tenants.iter().map(|tenant| Counted::all(name, tenant));
+        self.look_for_maintenance(name, &tenants[0]).await?;
+        let some = tenants.iter().map(|tenant| self.all_objects(name, tenant));
         let some: Vec<Counted<'_>> = some.collect();
         if let Some(counts) = self.query(&some).await? {
             return Ok(counts);

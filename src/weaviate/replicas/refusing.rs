@@ -6,10 +6,10 @@
 use std::sync::atomic::Ordering;
 
 use crate::error::{Error, Result};
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Key, ObjectId, Tenant};
+use crate::sync::erased;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::replicas::state::Replicated;
 
 const IN_MAINTENANCE: &str = "a node with a replica is in maintenance mode";
 
@@ -24,6 +24,9 @@ impl Client {
     fn continue_without_replica(&self, why: &str) {
         self.missing.lacking.get_or_init(|| why.to_owned());
         self.missing.is_refusing.store(true, Ordering::Relaxed);
+        self.missing
+            .is_in_maintenance
+            .fetch_or(why == IN_MAINTENANCE, Ordering::Relaxed);
     }
 
     /// True if the job continues without a replica that no write can repair.
@@ -31,21 +34,21 @@ impl Client {
         self.missing.is_refusing.load(Ordering::Relaxed)
     }
 
-    /// Call it before a listing at level ALL, which would wait for a node in maintenance until it times out. A request to
-    /// one replica fails at once.
+    /// Call it before a count, or a listing at level ALL. These wait up to a minute for a node in maintenance, while a request
+    /// to one replica fails at once.
     pub(in crate::weaviate) async fn look_for_maintenance(
         &self,
-        collection: &Replicated,
+        name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<()> {
         let is_due = self.allows_degraded()
             && self.degraded().is_none()
             && !self.missing.are_asked.load(Ordering::Relaxed);
-        if is_due {
+        if let Some(collection) = self.checked(name).filter(|_| is_due) {
             let key = Key::of(ObjectId::MAX).in_tenant(tenant);
-            let request = ObjectRequest::times(&collection.name, &key);
+            let request = ObjectRequest::times(name, &key);
             // A node in maintenance need not hold a replica.
-            if let Some(poll) = self.poll(collection, request).await?
+            if let Some(poll) = erased(self.poll(&collection, request)).await?
                 && poll.answers() < collection.settings().factor
                 && poll
                     .failure

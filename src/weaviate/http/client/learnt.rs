@@ -79,6 +79,7 @@ pub(in crate::weaviate) struct MissingReplicas {
     pub is_reported: AtomicBool,
     /// True if a missing replica is on a node that is up and refuses requests.
     pub is_refusing: AtomicBool,
+    pub is_in_maintenance: AtomicBool,
     /// True if the nodes were asked about maintenance since the last failure.
     pub are_asked: AtomicBool,
 }

@@ -148,7 +148,8 @@ impl Client {
         if self.lists_each_node() {
             return self.stamps_of_nodes(request).await;
         }
-        Box::pin(self.look_for_maintenance(collection, request.tenant)).await?;
+        self.look_for_maintenance(&collection.name, request.tenant)
+            .await?;
         let stamps = self.stamps_at(self.highest_level(), request, &[]).await?;
         let inconsistent = stamps
             .iter()
