@@ -60,12 +60,8 @@ pub(crate) async fn list_details(
 ) -> Result<(Vec<CollectionDetails>, Vec<CollectionName>)> {
     let client = Client::new(connection, Role::Source)?;
     lookup::version(session, &client).await?;
-    let policy = session.context().policy;
     let (mut rows, mut names) = (Vec::new(), Vec::new());
-    for definition in policy
-        .run("list collections", || client.collections())
-        .await?
-    {
+    for definition in session.at(&client).collections().await? {
         let name = definition.name()?;
         if patterns.is_empty() || patterns.iter().any(|it| is_meant(it, name.as_str())) {
             rows.push(details(session, &client, &definition).await?);
@@ -81,8 +77,7 @@ pub async fn definitions(session: &Session, connection: &Connection) -> Result<V
     let client = Client::new(connection, Role::Source)?;
     lookup::version(session, &client).await?;
     permissions::warn_of_hidden_collections(session, &client).await?;
-    let policy = session.context().policy;
-    let listed = policy.run("list collections", || client.collections());
+    let listed = session.at(&client).collections();
     let mut all = listed.await?;
     all.retain(|it| !it.name().is_ok_and(|name| is_scratch(&name)));
     Ok(all)
@@ -117,7 +112,6 @@ async fn details(
     definition: &Definition,
 ) -> Result<CollectionDetails> {
     let name = definition.name()?;
-    let policy = session.context().policy;
     let vectors = definition.vectors()?;
     let mut words: Vec<String> = if vectors.has_legacy {
         vec!["unnamed".to_owned()]
@@ -126,19 +120,17 @@ async fn details(
     };
     words.extend(vectors.named);
     let (count, tenants, inactive_tenants) = if definition.has_tenants()? {
-        let tenants = policy.run("list tenants", || client.tenants(&name)).await?;
+        let tenants = session.at(client).tenants(&name).await?;
         let active: Vec<Tenant> = tenants
             .iter()
             .filter(|tenant| tenant.status == TenantStatus::Hot)
             .map(|tenant| Tenant::named(&tenant.name))
             .collect();
-        let count = policy
-            .run("count objects", || client.count_in(&name, &active))
-            .await?;
+        let count = session.at(client).count_in(&name, &active).await?;
         let inactive = tenants.len() - active.len();
         (Some(count), Some(tenants.len()), Some(inactive))
     } else {
-        let count = policy.run("count objects", || client.count(&name, &Tenant::NONE));
+        let count = session.at(client).count(&name, &Tenant::NONE);
         (count.await.ok(), None, None)
     };
     let shards = definition.value()?["shardingConfig"]["desiredCount"].as_u64();
@@ -292,11 +284,7 @@ async fn check_creatable(
 }
 
 async fn refuse_existing(session: &Session, client: &Client, name: &CollectionName) -> Result<()> {
-    let policy = session.context().policy;
-    match policy
-        .run("find the collection", || client.collection(name))
-        .await?
-    {
+    match session.at(client).collection(name).await? {
         Collection::Missing => Ok(()),
         _ => Err(Error::new(
             Kind::TargetRefused,
@@ -323,7 +311,6 @@ pub(crate) async fn create_defined(
     }
     lookup::describe_definition(&mut plan, &wanted);
     session.show_plan(&plan);
-    let policy = session.context().policy;
     refuse_existing(session, &client, &name).await?;
     if session.is_dry_run {
         return Ok(wanted);
@@ -335,9 +322,7 @@ pub(crate) async fn create_defined(
         .for_each(|left_out| session.warn(left_out));
     let made = client.create(&creatable.create).await?;
     if let Some(update) = &creatable.then_update {
-        policy
-            .run("add named vectors", || client.update(&name, update))
-            .await?;
+        session.at(&client).update(&name, update).await?;
     }
     let differences = definition_holds(&wanted, &made)?;
     if !differences.is_empty() {

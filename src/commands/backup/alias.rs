@@ -47,11 +47,7 @@ pub(in crate::commands) async fn follow(
         server.client(Role::Source)?,
         options.collection.clone(),
     );
-    let policy = session.context().policy;
-    let Collection::Alias(real) = policy
-        .run("find the collection", || client.collection(&alias))
-        .await?
-    else {
+    let Collection::Alias(real) = session.at(&client).collection(&alias).await? else {
         return Err(refusal);
     };
     if driver.request.work.members().contains(&&real) {

@@ -15,7 +15,6 @@ use crate::commands::live::assurance::ReplicaCheck;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{Same, look_at};
 use crate::commands::live::lookup;
-use crate::commands::live::source::list_aliases;
 use crate::commands::live::tenants::activation::{ActivatingSource, UNCOUNTED};
 use crate::commands::session::notes::began;
 use crate::count::counted;
@@ -54,7 +53,7 @@ impl Backup<'_> {
         let at_start = self.definition_at_start()?;
         let now = self.request.subset.narrow(found.definition)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
-        let (aliases, unlisted_aliases) = list_aliases(&self.client, name).await?;
+        let (aliases, unlisted_aliases) = self.client.visible_aliases(name).await?;
         Ok(AtEnd {
             counted,
             uncounted,

@@ -240,10 +240,9 @@ impl BackupOperation<'_> {
                 .await;
         }
         let seen = SourceState::look(session, client, found, reads, activated).await?;
-        let (policy, look) = (session.context().policy, || client.is_in_read_only_mode());
         if seen.to_activate.is_empty()
             || !reads.with_data
-            || !policy.run("list nodes", look).await?
+            || !session.at(client).is_in_read_only_mode().await?
         {
             return Ok(seen);
         }

@@ -71,11 +71,10 @@ pub(super) async fn warn_of_missing_targets(
     client: &Client,
     definition: &Definition,
 ) -> Result<()> {
-    let (name, policy) = (definition.name()?, session.context().policy);
+    let name = definition.name()?;
     for property in definition.references()? {
         for target in property.targets().iter().filter(|target| **target != name) {
-            let look = || client.collection(target);
-            match policy.run("find a referenced collection", look).await {
+            match session.at(client).collection(target).await {
                 Ok(Collection::Missing) => session.warn(&format!(
                     "property `{}` of `{name}` refers to `{target}`, which does not exist; a restore needs that collection, or must leave the property out",
                     property.name

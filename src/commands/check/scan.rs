@@ -48,14 +48,14 @@ impl ScanPlan {
         client: Arc<Client>,
         options: &CheckOptions,
     ) -> Result<Self> {
-        let (name, policy) = (&options.collection, session.context().policy);
+        let name = &options.collection;
         let found = lookup::find_to_move(session, &client, name).await?;
         lookup::incarnation(session, &client, name, &found.definition).await?;
         let (mut active, mut to_activate, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
         let mut all = Vec::new();
         if found.definition.has_tenants()? {
             lookup::check_sees_all_tenants(session, &client, name, &options.tenants).await?;
-            all = policy.run("list tenants", || client.tenants(name)).await?;
+            all = session.at(&client).tenants(name).await?;
         } else {
             active.push(Tenant::NONE);
         }
@@ -236,9 +236,13 @@ impl<'a> Scan<'a> {
         tenants: &[String],
         status: TenantStatus,
     ) -> Result<BTreeSet<String>> {
-        let (policy, plan) = (self.session.context().policy, self.plan);
-        let ask = || plan.client.states_of(&plan.name, tenants);
-        let states = policy.run("list tenants", ask).await?.into_iter();
+        let plan = self.plan;
+        let states = self
+            .session
+            .at(&plan.client)
+            .states_of(&plan.name, tenants)
+            .await?
+            .into_iter();
         Ok(states
             .filter(|it| it.status == status)
             .map(|it| it.name)

@@ -95,8 +95,10 @@ pub(super) async fn has_deactivated_tenants(
     if request.inactive != ClearInactive::Activate || plan.tenants.is_empty() {
         return Ok(false);
     }
-    let list = || plan.client.tenants(&request.collection);
-    let now = session.context().policy.run("list tenants", list).await?;
+    let now = session
+        .at(&plan.client)
+        .tenants(&request.collection)
+        .await?;
     let mut pairs = plan.tenants.iter().zip(&now);
     Ok(pairs.any(|(then, now)| then != now && now.status == TenantStatus::Cold))
 }
@@ -194,8 +196,7 @@ pub(super) async fn check_as_planned(
         .iter()
         .map(|(tenant, _)| tenant.clone())
         .collect();
-    let count = || client.count_in(name, &tenants);
-    let count = policy.run("count objects", count).await?;
+    let count = session.at(client).count_in(name, &tenants).await?;
     if count > total(&plan.counts) {
         return Err(changed(&format!(
             "it now holds {}",

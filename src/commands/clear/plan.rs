@@ -114,12 +114,11 @@ pub(in crate::commands) async fn plan_clear(
     };
     let policy = session.context().policy;
     let name = &request.collection;
-    let time = || client.server_time();
-    let server_time = policy.run("read the server's time", time).await?;
+    let server_time = session.at(&client).server_time().await?;
     let tenants = match found.definition.has_tenants()? {
         true => {
             lookup::check_sees_all_tenants(session, &client, name, &request.tenants).await?;
-            let list = policy.run("list tenants", || client.tenants(name));
+            let list = session.at(&client).tenants(name);
             list.await.or_else(missing_is_empty)?
         }
         false => Vec::new(),
@@ -338,12 +337,8 @@ async fn find_or_interrupted(
     earlier: Option<&Earlier>,
 ) -> Result<Option<LiveCollection>> {
     let version = lookup::version_and_grpc(session, client).await?;
-    let policy = session.context().policy;
     if !matches!(
-        policy
-            .run("find the collection", || client
-                .collection(&request.collection))
-            .await?,
+        session.at(client).collection(&request.collection).await?,
         Collection::Missing
     ) {
         return Ok(None);
@@ -455,9 +450,10 @@ async fn count(
     tenants: &[TenantState],
 ) -> Result<Vec<(Tenant, u64)>> {
     let tenants = chosen(request, found, tenants)?;
-    let policy = session.context().policy;
-    let count = || client.counts_of(&request.collection, &tenants);
-    let counts = policy.run("count objects", count).await?;
+    let counts = session
+        .at(client)
+        .counts_of(&request.collection, &tenants)
+        .await?;
     lookup::warn_of_slow_counts(session, client);
     Ok(tenants.into_iter().zip(counts).collect())
 }

@@ -70,16 +70,9 @@ async fn check_still_blocked(
     planned: &CollectionPlan,
     state: &State,
 ) -> Result<()> {
-    let look = || {
-        planned
-            .ends
-            .source
-            .shard_states(&planned.request.collection)
-    };
     let shards = session
-        .context()
-        .policy
-        .run("check the shards", look)
+        .at(&planned.ends.source)
+        .shard_states(&planned.request.collection)
         .await?;
     match shards.iter().any(|shard| shard.status.accepts_writes()) {
 true => Err(changed(planned, state, "the source accepts writes again").with_hint("if applications do not use the target yet, pass --merge to copy the changes and block the source again")),

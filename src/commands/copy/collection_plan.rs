@@ -154,9 +154,7 @@ impl CollectionPlan {
             },
             None => wanted(request, &ends.found.definition, &renames)?,
         };
-        let policy = session.context().policy;
-        let look = || ends.target.collection(&request.name);
-        let there = policy.run("find the collection", look).await?;
+        let there = session.at(&ends.target).collection(&request.name).await?;
         let is_standby =
             request.sync.is_some() && !earlier.is_claimed && matches!(there, Collection::Found(_));
         if is_standby {
@@ -209,9 +207,8 @@ impl CollectionPlan {
         found: &Definition,
     ) -> Result<Vec<Tenant>> {
         let (client, name) = (&self.ends.target, &self.request.name);
-        let policy = session.context().policy;
         let mut tenants = match found.has_tenants()? {
-            true => active(&policy.run("list tenants", || client.tenants(name)).await?),
+            true => active(&session.at(client).tenants(name).await?),
             false => vec![Tenant::NONE],
         };
         if let Some(own) = self.request.added_tenant().filter(|_| self.request.merge) {
@@ -360,13 +357,11 @@ impl CollectionPlan {
                 .with_kept("nothing was written")
                 .with_hint("copy without --switch-alias"));
         }
-        let policy = session.context().policy;
         for (client, name) in [
             (&self.ends.source, &request.collection),
             (target, &request.name),
         ] {
-            let look = || client.check_reads_objects(name);
-            policy.run("check the permissions of the key", look).await?;
+            session.at(client).check_reads_objects(name).await?;
         }
         self.check_permissions(session).await?;
         self.check_skipped_tenants(group)?;

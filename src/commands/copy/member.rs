@@ -16,7 +16,7 @@ use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::Guard;
-use crate::commands::live::source::{Inactive, SourceState, list_aliases};
+use crate::commands::live::source::{Inactive, SourceState};
 use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable, UNCOUNTED};
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{
@@ -397,7 +397,11 @@ impl Member<'_> {
     /// Sets tenant states, automation flags and aliases.
     pub async fn settle(&self, facts: &MemberFacts) -> Result<Settled> {
         let (aliases, unlisted) = match self.request.name == self.request.collection {
-            true => list_aliases(&self.source, &self.request.collection).await?,
+            true => {
+                self.source
+                    .visible_aliases(&self.request.collection)
+                    .await?
+            }
             // The aliases belong to the collection with the old name.
             false => (Vec::new(), None),
         };

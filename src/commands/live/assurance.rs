@@ -12,6 +12,7 @@ use std::time::Duration;
 use crate::archive::Assurance;
 use crate::commands::listing::reconcile;
 use crate::commands::live::lookup;
+use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
 use crate::count::grouped;
@@ -147,13 +148,8 @@ impl<'a> ReadCounts<'a> {
                 .run("count objects", || presence.counts(&self.tenants))
                 .await;
         }
-        let count = || self.client.counts_of(self.name, &self.tenants);
-        Ok(policy
-            .run("count objects", count)
-            .await?
-            .into_iter()
-            .map(Some)
-            .collect())
+        let counts = ServerHandle::new(&policy, self.client).counts_of(self.name, &self.tenants);
+        Ok(counts.await?.into_iter().map(Some).collect())
     }
 
     async fn compare_counts(
@@ -260,8 +256,9 @@ impl<'a> ReplicaCheck<'a> {
             ..
         } = self.counts;
         if client.checks_replicas(name) && client.counts_majority() && !client.lists_each_node() {
-            let time = || client.server_time();
-            self.began = policy.apart().run("read the server's time", time).await?;
+            self.began = ServerHandle::new(&policy.apart(), client)
+                .server_time()
+                .await?;
         }
         self.counts.begin().await
     }
@@ -357,11 +354,7 @@ pub(crate) async fn check_provable(
     name: &CollectionName,
     what: &str,
 ) -> Result<()> {
-    let policy = session.context().policy;
-    let Some(why) = policy
-        .run("check the replicas", || client.obstacle_to_proof(name))
-        .await?
-    else {
+    let Some(why) = session.at(client).obstacle_to_proof(name).await? else {
         return Ok(());
     };
     let message =

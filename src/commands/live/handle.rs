@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use crate::commands::listing::pages::Pages;
+use crate::commands::live::server::ServerHandle;
 use crate::commands::session::Session;
 use crate::engine::RateLimiter;
 use crate::error::{Reaction, Result};
@@ -62,6 +63,11 @@ impl Handle {
             policy: session.context().policy,
             rate: Arc::new(RateLimiter::new(&session.tuning)),
         }
+    }
+
+    /// The handle of its server.
+    pub fn server(&self) -> ServerHandle<'_> {
+        ServerHandle::new(&self.policy, &self.client)
     }
 
     /// The same collection with the definition that it has now.

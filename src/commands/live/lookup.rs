@@ -273,11 +273,7 @@ pub(crate) async fn look_for(
     name: &CollectionName,
     version: String,
 ) -> Result<LiveCollection> {
-    let policy = session.context().policy;
-    match policy
-        .run("find the collection", || client.collection(name))
-        .await?
-    {
+    match session.at(client).collection(name).await? {
         Collection::Found(definition) => Ok(LiveCollection {
             definition: if Capability::CurrentApi.is_in(version_numbers(&version)) {
                 definition
@@ -298,12 +294,8 @@ pub(crate) async fn look_for(
 
 /// The error for a missing collection, with the most similar name.
 async fn missing(session: &Session, client: &Client, name: &CollectionName) -> Error {
-    let policy = session.context().policy;
     // If the list cannot be read, the error has no suggestion.
-    let there = policy
-        .run("list collections", || client.collections())
-        .await
-        .unwrap_or_default();
+    let there = session.at(client).collections().await.unwrap_or_default();
     // A command that changes or deletes must not be led to another collection.
     let offered = there.iter().filter(|_| client.role() == Role::Source);
     let names: Vec<CollectionName> = offered.flat_map(Definition::name).collect();
@@ -420,8 +412,7 @@ pub(crate) async fn describe_referring(
     name: &CollectionName,
     plan: &mut Plan,
 ) -> Result<()> {
-    let policy = session.context().policy;
-    let listed = policy.run("list collections", || client.collections());
+    let listed = session.at(client).collections();
     let referring = match listed.await {
         Ok(collections) => referring(name, &collections)?,
         Err(error) if error.kind() == Kind::Unauthorised => {
@@ -482,7 +473,5 @@ pub(crate) async fn check_sees_all_tenants(
     if !chosen.is_empty() {
         return Ok(());
     }
-    let policy = session.context().policy;
-    let look = || client.check_sees_tenants(name);
-    policy.run("check the permissions of the key", look).await
+    session.at(client).check_sees_tenants(name).await
 }

@@ -9,5 +9,6 @@ pub(super) mod lookup;
 pub(super) mod obligations;
 pub(super) mod permissions;
 pub(super) mod read_only;
+pub(super) mod server;
 pub(super) mod source;
 pub(super) mod tenants;

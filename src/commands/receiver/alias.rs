@@ -1,5 +1,6 @@
 //! The alias that `--switch-alias` points at the target.
 
+use crate::commands::live::server::ServerHandle;
 use crate::commands::receiver::Target;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -14,11 +15,8 @@ pub(in crate::commands) async fn look_up_alias(
     client: &Client,
     alias: &str,
 ) -> Result<Option<CollectionName>> {
-    let (alias, policy) = (CollectionName::parse(alias)?, session.context().policy);
-    if let Collection::Found(_) = policy
-        .run("find the alias", || client.collection(&alias))
-        .await?
-    {
+    let alias = CollectionName::parse(alias)?;
+    if let Collection::Found(_) = session.at(client).collection(&alias).await? {
         let message = format!(
             "`{alias}` at {} is a collection and cannot become an alias",
             client.address()
@@ -27,9 +25,7 @@ pub(in crate::commands) async fn look_up_alias(
             .with_kept("nothing was changed")
             .with_hint("pass another name to --switch-alias"));
     }
-    policy
-        .run("find the alias", || client.alias_target(&alias))
-        .await
+    session.at(client).alias_target(&alias).await
 }
 
 impl Target<'_> {
@@ -37,8 +33,8 @@ impl Target<'_> {
     pub async fn switch_alias(&self, policy: &Policy, alias: &str) -> Result<()> {
         self.guard.check().await?;
         let (client, name) = (&self.client, &self.name);
-        if let Err(error) = policy
-            .run("switch the alias", || client.point_alias(alias, name))
+        if let Err(error) = ServerHandle::new(policy, client)
+            .point_alias(alias, name)
             .await
         {
             // Only the reply may be lost.

@@ -3,6 +3,7 @@
 use crate::commands::live::identity::{Doubt, Marks, Same, ask, refused};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition::active;
+use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::inactive::states;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::session::Session;
@@ -65,8 +66,7 @@ impl Created {
 
     pub async fn find(&self, session: &Session, client: &Client) -> Result<Ownership> {
         let policy = session.context().policy;
-        let look = || client.collection(&self.name);
-        let Collection::Found(found) = policy.run("find the collection", look).await? else {
+        let Collection::Found(found) = session.at(client).collection(&self.name).await? else {
             return Ok(Ownership::Missing);
         };
         match ask(&policy, client, &self.name, &self.marks).await? {
@@ -117,10 +117,7 @@ impl Created {
         session.reporter.event(&Event::Note(&format!(
             "collection `{name}`, which the job created, is deleted"
         )));
-        let policy = session.context().policy;
-        policy
-            .run("remove the collection", || client.delete(name))
-            .await
+        session.at(client).delete(name).await
     }
 }
 
@@ -153,7 +150,7 @@ pub(in crate::commands) async fn cancel_targets(
     let (policy, mut gone) = (session.first_contact(), Vec::new());
     for Created { name, marks } in &all {
         if changed.contains(name) && (remove || !marks.know_anything()) {
-            let found = policy.run("find the collection", || client.collection(name));
+            let found = ServerHandle::new(&policy, client).collection(name);
             if !matches!(found.await?, Collection::Found(_)) {
                 gone.push(name);
             }
@@ -260,8 +257,7 @@ pub(in crate::commands) async fn restart_question(
     ));
     plan.server(client.address(), version);
     if !definition.has_tenants()? {
-        let policy = session.context().policy;
-        let count = policy.run("count objects", || client.count(name, &Tenant::NONE));
+        let count = session.at(client).count(name, &Tenant::NONE);
         match count.await? {
             0 => return Ok(None),
             count => plan.number("objects", count),

@@ -258,8 +258,7 @@ impl Target<'_> {
         if !policy.run("check the collection", look).await? {
             return Ok(());
         }
-        let remove = || self.client.delete(&self.name);
-        policy.run("remove the collection", remove).await?;
+        self.session.at(&self.client).delete(&self.name).await?;
         self.session.reporter.event(&Event::Note(&format!(
             "the empty collection `{}`, which the job created, is deleted",
             self.name
@@ -270,7 +269,6 @@ impl Target<'_> {
     /// Discharges the obligations of a missing collection; restores the automation flags of a collection that was
     /// merged into.
     pub async fn disclaim(&self) -> Result<()> {
-        let policy = self.session.context().policy;
         if self.rules.merge {
             let (folder, client) = (&self.folder, &self.client);
             obligations::settle_if_same(self.session, folder, client, &self.guard).await?;
@@ -278,7 +276,7 @@ impl Target<'_> {
                 deactivate_recorded(self.session, client, folder, &folder.state()?).await?;
             }
         }
-        let there = policy.run("find the collection", || self.client.collection(&self.name));
+        let there = self.session.at(&self.client).collection(&self.name);
         if !matches!(there.await?, Collection::Missing) {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use crate::commands::live::server::ServerHandle;
 use crate::commands::receiver::contents::Content;
 use crate::count::counted;
 use crate::error::{Kind, Result};
@@ -84,9 +85,8 @@ impl<'a> Dangling<'a> {
             return Ok(false);
         };
         let key = Key::of(id).in_tenant(tenant);
-        Ok(!self
-            .policy
-            .run(doing, || self.client.has_object(&name, &key))
+        Ok(!ServerHandle::new(self.policy, self.client)
+            .has_object(&name, &key)
             .await?)
     }
 }

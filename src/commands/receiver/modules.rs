@@ -19,8 +19,7 @@ pub(in crate::commands) async fn check_modules(
     if named.is_empty() {
         return Ok(());
     }
-    let policy = session.context().policy;
-    let meta = policy.run("list modules", || client.meta());
+    let meta = session.at(client).meta();
     let Some(modules) = meta.await?.modules else {
         return Ok(());
     };

@@ -28,19 +28,15 @@ pub(in crate::commands) async fn bad_reference(
     definition: &Definition,
     others: &[(&CollectionName, &Definition)],
 ) -> Result<Option<BadReference>> {
-    let policy = session.context().policy;
     for property in definition.references()? {
         for target in property.targets() {
             let other = others.iter().find(|(name, _)| *name == target);
             let found = match other {
                 Some((_, definition)) => Some((*definition).clone()),
-                None => {
-                    let look = || client.collection(target);
-                    match policy.run("find a referenced collection", look).await? {
-                        Collection::Found(definition) => Some(definition),
-                        Collection::Alias(_) | Collection::Missing => None,
-                    }
-                }
+                None => match session.at(client).collection(target).await? {
+                    Collection::Found(definition) => Some(definition),
+                    Collection::Alias(_) | Collection::Missing => None,
+                },
             };
             let is_good = match &found {
                 None => false,

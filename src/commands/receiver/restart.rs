@@ -58,9 +58,11 @@ pub(in crate::commands) async fn make_room(
             target.check(own).await?;
             continue;
         }
-        let look = || target.client.collection(target.name);
-        let policy = target.session.context().policy;
-        let there = &policy.run("find the collection", look).await?;
+        let there = &target
+            .session
+            .at(target.client)
+            .collection(target.name)
+            .await?;
         Existing { there, ..target }.check(own).await?;
     }
     Ok(Vec::new())

@@ -18,9 +18,7 @@ impl Target<'_> {
             return Ok(vec![vec![Tenant::NONE]]);
         }
         let inactive = Vec::from_iter(self.inactive_tenants().await?);
-        let policy = self.session.context().policy;
-        let list = || self.client.tenants(&self.name);
-        let mut first = active(&policy.run("list tenants", list).await?);
+        let mut first = active(&self.session.at(&self.client).tenants(&self.name).await?);
         first.retain(|tenant| inactive.binary_search(tenant).is_err());
         first.sort();
         let mut windows = Vec::from_iter((!first.is_empty()).then_some(first));
@@ -66,11 +64,9 @@ impl Target<'_> {
 
     /// The number of objects in each of these inactive tenants.
     pub async fn count_inactive(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
-        let (policy, mut counts) = (self.session.context().policy, Vec::new());
+        let mut counts = Vec::new();
         for window in tenants.chunks(WINDOW) {
-            let count = policy.run("count objects", || {
-                self.client.counts_of(&self.name, window)
-            });
+            let count = self.session.at(&self.client).counts_of(&self.name, window);
             counts.extend(self.with_active(window, count).await?);
         }
         Ok(tenants.iter().cloned().zip(counts).collect())

@@ -96,11 +96,7 @@ async fn marks_of(
     client: &Arc<Client>,
     name: &CollectionName,
 ) -> Result<Option<Marks>> {
-    let policy = session.context().policy;
-    let Collection::Found(definition) = policy
-        .run("find the collection", || client.collection(name))
-        .await?
-    else {
+    let Collection::Found(definition) = session.at(client).collection(name).await? else {
         return Ok(None);
     };
     let mut marks = Marks::of_shards(
@@ -111,7 +107,7 @@ async fn marks_of(
     if marks.need_witnesses() {
         let mut readable = vec![Tenant::default()];
         if definition.has_tenants()? {
-            let tenants = policy.run("list tenants", || client.tenants(name)).await?;
+            let tenants = session.at(client).tenants(name).await?;
             let active = tenants.iter().filter(|it| it.status == TenantStatus::Hot);
             readable = active.map(|it| Tenant::named(&it.name)).collect();
         }

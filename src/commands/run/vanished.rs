@@ -35,11 +35,10 @@ pub(super) async fn has_vanished(
     if !may_be_the_cause || !is_matched || !matches!(driver.request.work, Work::Backup(_)) {
         return false;
     }
-    let (policy, Ok(client)) = (driver.session.context().policy, server.client(Role::Source))
-    else {
+    let Ok(client) = server.client(Role::Source) else {
         return false;
     };
-    let found = policy.run("find the collection", || client.collection(name));
+    let found = driver.session.at(&client).collection(name);
     matches!(found.await, Ok(Collection::Missing))
 }
 

@@ -38,6 +38,23 @@ impl Client {
             .collect())
     }
 
+    /// The aliases of the collection that this key sees, and the reason if some may be missing.
+    pub(crate) async fn visible_aliases(
+        &self,
+        name: &CollectionName,
+    ) -> Result<(Vec<String>, Option<String>)> {
+        match self.aliases(name).await {
+            Ok(aliases) => {
+                let sees_all = self.sees_aliases(name).await?;
+                let why = || format!("the key lacks the permission read_aliases for `{name}`");
+                Ok((aliases, (!sees_all).then(why)))
+            }
+            Err(error) if error.is_transient() => Err(error),
+            // The key may have no permission to list them.
+            Err(error) => Ok((Vec::new(), Some(error.to_string()))),
+        }
+    }
+
     /// The aliases of a collection, sorted. Servers before 1.32 do not have aliases.
     pub async fn aliases(&self, name: &CollectionName) -> Result<Vec<String>> {
         let reply = self.get(&format!("aliases?class={name}")).await?;

@@ -179,9 +179,7 @@ impl<'a> CatchUp<'a> {
         let doing = "copy what was changed in the source";
         session.reporter.event(&Event::Stage { doing });
         let policy = session.context().policy;
-        let time = policy.run("read the server's time", || {
-            self.member.source.server_time()
-        });
+        let time = session.at(&self.member.source).server_time();
         let time = time.await?.unwrap_or(self.member.began);
         let is_still = self
             .member
@@ -354,8 +352,11 @@ impl<'a> CatchUp<'a> {
         member.target.guard.check().await?;
         if !deleted.is_empty() {
             let (client, name) = (&member.target.client, &member.target.name);
-            let delete = || client.delete_tenants(name, &deleted);
-            policy.run("delete tenants", delete).await?;
+            member
+                .session
+                .at(client)
+                .delete_tenants(name, &deleted)
+                .await?;
             self.done.tenants.delete(&deleted);
         }
         let names: Vec<String> = new.iter().map(|tenant| tenant.name.clone()).collect();

@@ -18,6 +18,7 @@ use crate::commands::copy::request::{block_writes, switches_aliases};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_block};
 use crate::commands::live::obligations::{self, drain};
+use crate::commands::live::server::ServerHandle;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Verdict};
 use crate::journal::Note;
@@ -384,8 +385,8 @@ impl Member<'_> {
             return Ok(time);
         }
         let policy = self.session.first_contact();
-        let is_single = policy
-            .run("count the nodes", || self.source.is_single_node())
+        let is_single = ServerHandle::new(&policy, &self.source)
+            .is_single_node()
             .await?;
         let may_wait = !is_single || !self.source_definition.vectorizers()?.is_empty();
         Ok(drain::default_time(
@@ -478,8 +479,9 @@ impl Member<'_> {
             return Ok(());
         };
         let (name, target) = (CollectionName::parse(&name)?, &self.target);
-        let look = || target.client.alias_target(&name);
-        let found = policy.run("find the alias", look).await?;
+        let found = ServerHandle::new(policy, &target.client)
+            .alias_target(&name)
+            .await?;
         alias::check_not_taken(
             &target.folder.state()?,
             (self.number, &self.request),

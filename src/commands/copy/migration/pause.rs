@@ -14,7 +14,6 @@ use crate::commands::copy::member::Member;
 use crate::commands::copy::request::{CATCH_UP, COPIES_ALIASES, first};
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
-use crate::commands::live::source::list_aliases;
 use crate::commands::receiver::Target;
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -73,10 +72,7 @@ async fn repeat(session: &Session, record: impl Fn() -> Result<()>) -> Infallibl
 }
 
 async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> {
-    let policy = session.context().policy;
-    policy
-        .run("read the server's time", || client.server_time())
-        .await
+    session.at(client).server_time().await
 }
 
 /// Refuses to continue a move if others have written to a target since its last run, unless the user passes `--moved`.
@@ -123,14 +119,18 @@ async fn alias_of_others(
     planned: &CollectionPlan,
     state: &State,
 ) -> Result<Option<String>> {
-    let (policy, ends, request) = (session.context().policy, &planned.ends, &planned.request);
-    let list = || list_aliases(&ends.target, &request.name);
-    let (of_target, _) = policy.run("list aliases", list).await?;
+    let (ends, request) = (&planned.ends, &planned.request);
+    let (of_target, _) = session
+        .at(&ends.target)
+        .visible_aliases(&request.name)
+        .await?;
     if !COPIES_ALIASES.is_in(state) {
         return Ok(of_target.into_iter().next());
     }
-    let list = || list_aliases(&ends.source, &request.collection);
-    let (copied, _) = policy.run("list aliases", list).await?;
+    let (copied, _) = session
+        .at(&ends.source)
+        .visible_aliases(&request.collection)
+        .await?;
     Ok(of_target.into_iter().find(|alias| !copied.contains(alias)))
 }
 

@@ -3,6 +3,7 @@
 
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::request::{ALIAS, ALIASED};
+use crate::commands::live::server::ServerHandle;
 pub(in crate::commands::copy) use crate::commands::receiver::look_up_alias as look_up;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -58,8 +59,8 @@ pub(in crate::commands::copy) async fn find_switched(
             continue;
         };
         let name = CollectionName::parse(&alias)?;
-        let found = policy
-            .run("find the alias", || client.alias_target(&name))
+        let found = ServerHandle::new(&policy, client)
+            .alias_target(&name)
             .await?;
         if let Some(target) = found.filter(|found| found.as_str() == target) {
             return Ok(Some((alias, target)));

@@ -20,7 +20,7 @@ use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::listing::versions::{Version, VersionReader};
 use crate::commands::live::identity::replicas;
-use crate::commands::live::source::{Inactive, list_aliases};
+use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::inactive::CREATED_AT_ONCE;
 use crate::commands::receiver::{Dangling, lost_blobs};
 use crate::count::{counted, some_of};
@@ -506,8 +506,11 @@ impl<'a> Follower<'a> {
             return Ok(Vec::new());
         }
         let policy = member.session.context().policy;
-        let list = || list_aliases(&member.source, name);
-        let (aliases, unlisted) = policy.run("list aliases", list).await?;
+        let (aliases, unlisted) = member
+            .session
+            .at(&member.source)
+            .visible_aliases(name)
+            .await?;
         let version = version_numbers(&member.version).unwrap_or_default();
         let make = || member.target.make_aliases(&aliases, version);
         let mut left = policy.run("create aliases", make).await?;
@@ -563,15 +566,18 @@ async fn replace_tenants(
     deleted: &[Tenant],
     created: &[Tenant],
 ) -> Result<()> {
-    let (policy, target) = (member.session.context().policy, &member.target);
+    let target = &member.target;
     if !deleted.is_empty() {
         // Without the source, every tenant would look deleted.
         member.source_guard.check().await?;
         target.guard.check().await?;
         Box::pin(standby.check_own_tenants(deleted)).await?;
         let deleted = names(deleted);
-        let delete = || target.client.delete_tenants(&target.name, &deleted);
-        policy.run("delete tenants", delete).await?;
+        member
+            .session
+            .at(&target.client)
+            .delete_tenants(&target.name, &deleted)
+            .await?;
     }
     let active = |name| TenantState {
         name,
@@ -579,8 +585,11 @@ async fn replace_tenants(
     };
     let created: Vec<TenantState> = names(created).into_iter().map(active).collect();
     for some in created.chunks(CREATED_AT_ONCE) {
-        let create = || target.client.create_tenants(&target.name, some);
-        policy.run("create tenants", create).await?;
+        member
+            .session
+            .at(&target.client)
+            .create_tenants(&target.name, some)
+            .await?;
     }
     Ok(())
 }

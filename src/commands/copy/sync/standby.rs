@@ -88,8 +88,8 @@ impl<'a> Standby<'a> {
         folder: Option<&'a JobFolder>,
     ) -> Result<Self> {
         let record = Record::open(session, request, [source, target])?;
-        let (policy, started) = (session.context().policy, Timestamp::now());
-        let source_time = policy.run("read the server's time", || source.server_time());
+        let started = Timestamp::now();
+        let source_time = session.at(source).server_time();
         let source_time = source_time.await?.unwrap_or(started.as_millisecond());
         let one = LiveEnd::look(session, source, &request.collection).await?;
         let two = LiveEnd::look(session, target, &request.name).await?;
@@ -458,8 +458,7 @@ async fn list_tenants(
     client: &Client,
     name: &CollectionName,
 ) -> Result<BTreeMap<Tenant, TenantStatus>> {
-    let policy = session.context().policy;
-    let all = policy.run("list tenants", || client.tenants(name)).await?;
+    let all = session.at(client).tenants(name).await?;
     Ok(all
         .iter()
         .map(|it| (Tenant::named(&it.name), it.status))

@@ -1,6 +1,7 @@
 //! Checks the server's address before the identity of a collection: at another address, equal marks prove nothing.
 
 use super::refused;
+use crate::commands::live::server::ServerHandle;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::job::JobKind;
@@ -30,12 +31,8 @@ pub(crate) async fn are_different_clusters(
     one: &Client,
     two: &Client,
 ) -> Result<bool> {
-    let one = policy
-        .run("list the nodes", || one.node_addresses())
-        .await?;
-    let two = policy
-        .run("list the nodes", || two.node_addresses())
-        .await?;
+    let one = ServerHandle::new(policy, one).node_addresses().await?;
+    let two = ServerHandle::new(policy, two).node_addresses().await?;
     Ok(!one.is_empty() && !two.is_empty() && one.is_disjoint(&two))
 }
 

@@ -224,10 +224,7 @@ impl<'a> IndexCheck<'a> {
             let mut old = i64::MAX;
             let is_last = began.elapsed() >= grace;
             if !is_last {
-                let now = self
-                    .live
-                    .policy
-                    .run("read the server's time", || self.live.client.server_time());
+                let now = self.live.server().server_time();
                 old = now.await?.unwrap_or(0) - grace.as_millis() as i64;
             }
             misses.sort();

@@ -55,12 +55,7 @@ impl Backlog {
 impl IndexCheck<'_> {
     /// The replicas of the shards of these tenants; `None` if the key may not see them.
     async fn shards(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<Vec<ShardIndexes>>> {
-        let ask = || self.live.client.shard_indexes(&self.live.name);
-        let shards = self
-            .live
-            .policy
-            .run("ask for the state of the indexes", ask)
-            .await?;
+        let shards = self.live.server().shard_indexes(&self.live.name).await?;
         let is_wanted = |it: &ShardIndexes| {
             tenants.contains(&Tenant::NONE) || tenants.contains(&Tenant::named(&it.name))
         };
@@ -69,14 +64,7 @@ impl IndexCheck<'_> {
 
     /// For a key that may not see the length of a queue.
     async fn is_indexing(&self) -> Result<bool> {
-        match self
-            .live
-            .policy
-            .run("list shards", || {
-                self.live.client.is_indexing(&self.live.name)
-            })
-            .await
-        {
+        match self.live.server().is_indexing(&self.live.name).await {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 let note = "not checked whether the server still builds the index: the key lacks the permission read_nodes";
                 self.note(note.to_owned());
@@ -220,8 +208,7 @@ impl IndexCheck<'_> {
         );
         for _ in 0..TRAININGS {
             self.wait_for_training(tenants).await?;
-            let update = || self.live.client.update(name, &definition);
-            match self.live.policy.run("train the compression", update).await {
+            match self.live.server().update(name, &definition).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => {
                     why = "the key may not update the definition";
                     break;

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::commands::live::server::ServerHandle;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Event;
@@ -120,8 +121,8 @@ impl WriteBlock<'_> {
     /// Warns if somebody else has blocked shards, such as a killed job with another state directory.
     pub async fn warn_of_other_block(&self, policy: &Policy) -> Result<()> {
         let name = self.name;
-        let shards = policy
-            .run("check the shards", || self.client.shard_states(name))
+        let shards = ServerHandle::new(policy, self.client)
+            .shard_states(name)
             .await?;
         if shards.iter().any(|it| it.status == ShardStatus::ReadOnly) && !self.is_recorded()? {
             self.session.warn(&format!("`{name}` already has read-only shards, and this job will not allow writes to them; another job may have blocked them"));

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use crate::commands::live::server::ServerHandle;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::event::Event;
@@ -90,8 +91,8 @@ async fn find_lost_block(
             continue;
         };
         let name = CollectionName::parse(&collection)?;
-        let states = policy
-            .run("check the shards", || source.shard_states(&name))
+        let states = ServerHandle::new(&policy, source)
+            .shard_states(&name)
             .await?;
         let is_lost = |shard: &&ShardState| {
             shard.status.accepts_writes()

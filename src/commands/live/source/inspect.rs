@@ -80,18 +80,14 @@ impl SourceState {
         let server_time = match client.time_of_last_reply() {
             // They were listed just now.
             Some(time) if !incarnation.shards.is_empty() => Some(time),
-            _ => {
-                policy
-                    .run("read the server's time", || client.server_time())
-                    .await?
-            }
+            _ => session.at(client).server_time().await?,
         };
         let (mut tenants, is_resumed) = (Vec::new(), at_start.is_some());
         if found.definition.has_tenants()? {
             lookup::check_sees_all_tenants(session, client, name, reads.tenants).await?;
             tenants = match at_start {
                 Some(tenants) => tenants,
-                None => policy.run("list tenants", || client.tenants(name)).await?,
+                None => session.at(client).tenants(name).await?,
             };
         }
         for tenant in &mut tenants {
@@ -242,10 +238,7 @@ pub(crate) async fn describe_aliases(
     fate: &str,
     plan: &mut Plan,
 ) -> Result<()> {
-    let policy = session.context().policy;
-    let (aliases, unlisted) = policy
-        .run("list aliases", || list_aliases(client, name))
-        .await?;
+    let (aliases, unlisted) = session.at(client).visible_aliases(name).await?;
     if let Some(why) = unlisted {
         plan.words("aliases", format!("unknown: {why}"));
     } else if !aliases.is_empty() {
@@ -256,21 +249,4 @@ pub(crate) async fn describe_aliases(
         );
     }
     Ok(())
-}
-
-/// The aliases of the collection, and the reason if some may be missing. Called again by its caller after an error.
-pub(crate) async fn list_aliases(
-    client: &Client,
-    name: &CollectionName,
-) -> Result<(Vec<String>, Option<String>)> {
-    match client.aliases(name).await {
-        Ok(aliases) => {
-            let sees_all = client.sees_aliases(name).await?;
-            let why = || format!("the key lacks the permission read_aliases for `{name}`");
-            Ok((aliases, (!sees_all).then(why)))
-        }
-        Err(error) if error.is_transient() => Err(error),
-        // The key may have no permission to list them.
-        Err(error) => Ok((Vec::new(), Some(error.to_string()))),
-    }
 }

@@ -4,7 +4,7 @@ mod choice;
 mod inspect;
 
 pub use choice::Inactive;
-pub(crate) use inspect::{SourceState, describe_aliases, list_aliases};
+pub(crate) use inspect::{SourceState, describe_aliases};
 
 use crate::job::Bounds;
 use crate::model::CollectionName;

@@ -189,8 +189,7 @@ impl DrillOperation<'_> {
     /// Refuses a scratch collection that the earlier job has not left, unless the user starts over.
     async fn free_name(&self, name: &CollectionName) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
-        let policy = session.context().policy;
-        let there = policy.run("find the collection", || client.collection(name));
+        let there = session.at(client).collection(name);
         if matches!(there.await?, Collection::Missing) {
             return Ok(());
         }

@@ -80,8 +80,7 @@ impl Precheck<'_> {
         }
         let mut restored = selection(self.request, self.archive, self.definition)?;
         self.choose_tenants(found, &mut restored)?;
-        let (policy, look) = (self.session.context().policy, || self.client.server_time());
-        let now = policy.run("read the server's time", look).await?;
+        let now = self.session.at(self.client).server_time().await?;
         let now = now.unwrap_or_else(|| Timestamp::now().as_millisecond());
         match Expiry::on_arrival(restored, target, now)? {
             Some(expired) => {

@@ -70,9 +70,8 @@ impl<'a> Start<'a> {
         if !live.definition.has_tenants()? {
             return Ok([Tenant::NONE].into());
         }
-        let list = || live.client.tenants(&live.name);
         Ok(BTreeSet::from_iter(active(
-            &live.policy.run("list tenants", list).await?,
+            &live.server().tenants(&live.name).await?,
         )))
     }
 

@@ -72,8 +72,7 @@ pub(super) async fn find_witnesses(
         && let Some((key, _)) = surplus.between(None, None).next().await?
         && tenants.contains(&key.tenant)
     {
-        let find = || live.client.created(&live.name, &key);
-        let created = live.policy.run("find an object", find).await?;
+        let created = live.server().created(&live.name, &key).await?;
         found.extend(created.map(|created| Witness { key, created }));
     }
     Ok(found)
@@ -137,7 +136,7 @@ impl ArchivePlan {
         let (mut hot, mut others) = (vec![Tenant::NONE], Vec::new());
         let mut inactive = Vec::new();
         if found.has_tenants()? {
-            others = policy.run("list tenants", || client.tenants(&name)).await?;
+            others = session.at(&client).tenants(&name).await?;
             hot = active(&others);
             let cold = others.iter().filter(|it| it.status == TenantStatus::Cold);
             inactive.extend(cold.map(|it| Tenant::named(&it.name)));
@@ -208,8 +207,7 @@ impl ArchivePlan {
         surplus: Option<&Versions>,
         to_activate: Option<TenantsToActivate>,
     ) -> Result<(diff::Counts, i64)> {
-        let (policy, ask) = (session.context().policy, || self.client.server_time());
-        let began = policy.run("read the server's time", ask).await?;
+        let began = session.at(&self.client).server_time().await?;
         let comparing = Session {
             reporter: Arc::new(WithoutPlan(session.reporter.clone())),
             ..session.clone()
@@ -238,13 +236,10 @@ impl ArchivePlan {
         if self.request.name.is_some() {
             return Ok(());
         }
-        let (name, policy) = (&self.name, session.context().policy);
+        let name = &self.name;
         for alias in self.archive.aliases() {
             let alias = CollectionName::parse(alias)?;
-            let found = match policy
-                .run("find the alias", || self.client.alias_target(&alias))
-                .await
-            {
+            let found = match session.at(&self.client).alias_target(&alias).await {
                 Err(error) if error.kind() == Kind::Unauthorised => None,
                 found => found?,
             };
@@ -270,15 +265,11 @@ impl ArchivePlan {
         let Some(survey) = self.survey.as_ref().filter(|it| !it.inactive.is_empty()) else {
             return Ok(());
         };
-        let (policy, references) = (
-            session.context().policy,
-            self.wanted.definition.references()?,
-        );
+        let references = self.wanted.definition.references()?;
         let referred = BTreeSet::from_iter(references.iter().flat_map(|it| it.targets()));
         for name in referred {
-            let find = || self.client.collection(name);
             if group.iter().all(|it| it.name != *name)
-                && let Collection::Found(found) = policy.run("find the collection", find).await?
+                && let Collection::Found(found) = session.at(&self.client).collection(name).await?
                 && found.has_tenants()?
             {
                 let mut other = self.existing(session);

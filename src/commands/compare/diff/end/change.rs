@@ -23,8 +23,11 @@ impl Seen {
             return Ok(None);
         };
         let tenants: Vec<Tenant> = before.iter().map(|(tenant, _)| tenant.clone()).collect();
-        let count = || live.client.counts_of(&live.name, &tenants);
-        let after = match session.context().policy.run("count objects", count).await {
+        let after = match session
+            .at(&live.client)
+            .counts_of(&live.name, &tenants)
+            .await
+        {
             Ok(after) => after,
             Err(error) if error.is_transient() => return Err(error),
             // For example, a tenant was deleted or deactivated.

@@ -58,25 +58,20 @@ pub(super) async fn look_live(
     name: &CollectionName,
 ) -> Result<Seen> {
     let found = lookup::find_to_move(session, &client, name).await?;
-    let policy = session.context().policy;
     let now = lookup::incarnation(session, &client, name, &found.definition).await?;
     let states = match found.definition.has_tenants()? {
-        true => Some(policy.run("list tenants", || client.tenants(name)).await?),
+        true => Some(session.at(&client).tenants(name).await?),
         false => None,
     };
     let hides_tenants = states.is_some() && may_hide(session, &client, name).await?;
     let total = match &states {
-        None => {
-            let count = || client.count(name, &Tenant::NONE);
-            Some(policy.run("count objects", count).await?)
-        }
+        None => Some(session.at(&client).count(name, &Tenant::NONE).await?),
         Some(_) => None,
     };
     lookup::warn_of_slow_counts(session, &client);
-    let aliases = match policy.run("list aliases", || client.aliases(name)).await {
+    let aliases = match session.at(&client).aliases(name).await {
         Ok(aliases) => {
-            let look = || client.sees_aliases(name);
-            let sees = policy.run("check the permissions of the key", look).await?;
+            let sees = session.at(&client).sees_aliases(name).await?;
             sees.then(|| aliases.into_iter().collect())
         }
         // The key may have no permission to list aliases, and older servers have none.

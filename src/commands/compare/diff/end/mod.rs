@@ -23,6 +23,7 @@ use crate::commands::live::assurance::{ReplicaCheck, warn_of_unproven};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::{Doubt, Marks, Same, ask};
 use crate::commands::live::lookup;
+use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::activation::{
     ActivatingSource, IfUnreadable, TenantsToActivate,
 };
@@ -415,8 +416,9 @@ impl Live {
         if let Some(count) = self.known_count {
             return Ok(vec![(Tenant::NONE, count)]);
         }
-        let count = || self.client.counts_of(&self.name, active);
-        let counts = policy.run("count objects", count).await?;
+        let counts = ServerHandle::new(policy, &self.client)
+            .counts_of(&self.name, active)
+            .await?;
         let counts: Vec<(Tenant, u64)> = active.iter().cloned().zip(counts).collect();
         // If everything is read a second time, the first count remains.
         let _ = self.counted.set(counts.clone());

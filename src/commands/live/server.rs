@@ -1,0 +1,80 @@
+//! The handle of a server: the common requests, each retried by itself.
+//!
+//! It has questions, and changes that may be repeated after a lost reply. A write whose outcome can be unknown goes through a
+//! sink. Code that is retried as a whole, such as a stage, calls the [`Client`].
+
+use std::collections::BTreeSet;
+
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::model::{CollectionName, Definition, Key, Tenant};
+use crate::retry::Policy;
+use crate::weaviate::{Client, Collection, Meta, ShardIndexes, ShardState, TenantState};
+
+/// A client with the policy by which its requests are retried.
+pub(crate) struct ServerHandle<'a> {
+    pub client: &'a Client,
+    pub policy: Policy,
+}
+
+impl<'a> ServerHandle<'a> {
+    pub fn new(policy: &Policy, client: &'a Client) -> Self {
+        let policy = policy.clone();
+        ServerHandle { client, policy }
+    }
+}
+
+impl Session {
+    /// The handle of this server.
+    pub(crate) fn at<'a>(&self, client: &'a Client) -> ServerHandle<'a> {
+        let policy = self.context().policy;
+        ServerHandle { client, policy }
+    }
+}
+
+/// Each line is a call of the client, with the words that name it when it is retried.
+macro_rules! retried {
+    ($($doing:literal: $call:ident($($name:ident: $kind:ty),*) -> $answer:ty;)*) => {
+        // By value, so that the future of `session.at(client).call()` can be kept.
+        #[allow(clippy::wrong_self_convention)]
+        impl ServerHandle<'_> {
+            $(
+                pub async fn $call(self, $($name: $kind),*) -> Result<$answer> {
+                    self.policy.run($doing, || self.client.$call($($name),*)).await
+                }
+            )*
+        }
+    };
+}
+
+retried! {
+    "find the collection": collection(name: &CollectionName) -> Collection;
+    "list collections": collections() -> Vec<Definition>;
+    "list tenants": tenants(name: &CollectionName) -> Vec<TenantState>;
+    "list tenants": states_of(name: &CollectionName, tenants: &[String]) -> Vec<TenantState>;
+    "count objects": count(name: &CollectionName, tenant: &Tenant) -> u64;
+    "count objects": count_in(name: &CollectionName, tenants: &[Tenant]) -> u64;
+    "count objects": counts_of(name: &CollectionName, tenants: &[Tenant]) -> Vec<u64>;
+    "find an object": created(name: &CollectionName, key: &Key) -> Option<i64>;
+    "list aliases": aliases(name: &CollectionName) -> Vec<String>;
+    "find the alias": alias_target(alias: &CollectionName) -> Option<CollectionName>;
+    "check the shards": shard_states(name: &CollectionName) -> Vec<ShardState>;
+    "list shards": is_indexing(name: &CollectionName) -> bool;
+    "ask for the state of the indexes": shard_indexes(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
+    "check the replicas": obstacle_to_proof(name: &CollectionName) -> Option<String>;
+    "ask for the version": meta() -> Meta;
+    "read the server's time": server_time() -> Option<i64>;
+    "check the permissions of the key": sees_aliases(name: &CollectionName) -> bool;
+    "check the permissions of the key": check_reads_objects(name: &CollectionName) -> ();
+    "check the permissions of the key": check_sees_tenants(name: &CollectionName) -> ();
+    "remove the collection": delete(name: &CollectionName) -> ();
+    "update the collection": update(name: &CollectionName, definition: &serde_json::Value) -> ();
+    "create tenants": create_tenants(name: &CollectionName, tenants: &[TenantState]) -> ();
+    "delete tenants": delete_tenants(name: &CollectionName, tenants: &[String]) -> ();
+    "list aliases": visible_aliases(name: &CollectionName) -> (Vec<String>, Option<String>);
+    "switch the alias": point_alias(alias: &str, name: &CollectionName) -> ();
+    "find an object": has_object(name: &CollectionName, key: &Key) -> bool;
+    "list the nodes": node_addresses() -> BTreeSet<String>;
+    "list the nodes": is_single_node() -> bool;
+    "list the nodes": is_in_read_only_mode() -> bool;
+}
