@@ -10,9 +10,9 @@ use crate::archive::{self, SKIPPED};
 use crate::commands::backup::facts::ArchivedTenants;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::identity::spread_witnesses;
-use crate::commands::live::obligations;
 use crate::commands::live::source::{Inactive, SourceState};
 use crate::commands::live::tenants::activation::CUT_SHORT;
+use crate::commands::live::tenants::owed;
 use crate::commands::live::tenants::presence::Obstacle;
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
@@ -81,9 +81,9 @@ impl Backup<'_> {
             &self.request.collection,
             Vec::from_iter(some.iter().map(Tenant::to_string)),
         );
-        obligations::activate(&self.folder, &self.client, name, &names).await?;
+        owed::activate(&self.folder, &self.client, name, &names).await?;
         let witnesses = spread_witnesses(&self.seen.live, &some).await?;
-        obligations::deactivate_own(&self.folder, &self.client, name, &names).await?;
+        owed::deactivate_own(&self.folder, &self.client, name, &names).await?;
         // The witnesses may be from a collection that has just replaced this one.
         self.guard.check().await?;
         self.guard.change(|marks| marks.add(witnesses))
@@ -91,7 +91,7 @@ impl Backup<'_> {
 
     /// Learns the states of the tenants. Call it between two passes over them.
     pub(super) async fn look_at_tenants(&self) -> Result<()> {
-        let own = obligations::activated(&self.folder, &self.client, &self.request.collection)?;
+        let own = owed::activated(&self.folder, &self.client, &self.request.collection)?;
         self.seen.presence.refresh_all(&own).await
     }
 
@@ -198,7 +198,7 @@ impl Backup<'_> {
     /// The state of each tenant without the job's own changes.
     async fn states_now(&self) -> Result<BTreeMap<String, TenantStatus>> {
         let name = &self.request.collection;
-        let own = obligations::activated(&self.folder, &self.client, name)?;
+        let own = owed::activated(&self.folder, &self.client, name)?;
         let state = |it: TenantState| {
             let status = if own.contains(&it.name) {
                 TenantStatus::Cold

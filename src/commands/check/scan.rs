@@ -11,8 +11,10 @@ use crate::commands::check::report::CheckReport;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::indexes::{IndexCheck, keys_of};
+use crate::commands::live::lookup;
 use crate::commands::live::source::Inactive;
-use crate::commands::live::{lookup, obligations};
+use crate::commands::live::tenants;
+use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::request::CheckOptions;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
@@ -23,8 +25,6 @@ use crate::weaviate::{Client, Index, TenantStatus};
 const GRACE: Duration = Duration::from_secs(30);
 /// The number of active tenants that are scanned together.
 const WINDOW: usize = 100;
-/// The maximum number of inactive tenants that are active at the same time.
-const ACTIVATED: usize = 8;
 
 /// Receives an object and an index that lacks it.
 pub(crate) type OnMiss<'a> = &'a (dyn Fn(&Key, &Index) -> Result<()> + Sync);
@@ -127,19 +127,17 @@ impl<'a> Scan<'a> {
         for window in plan.active.chunks(WINDOW) {
             self.scan_window(window.to_vec()).await?;
         }
-        for names in plan.to_activate.chunks(ACTIVATED) {
+        for names in plan.to_activate.chunks(tenants::WINDOW) {
             let Some(Mending { folder, .. }) = self.mending else {
                 self.report.inactive.extend_from_slice(names);
                 continue;
             };
             self.session.stop.check()?;
-            let (client, name) = (&*plan.client, &plan.name);
-            let activate = || obligations::activate(folder, client, name, names);
-            policy.run("activate tenants", activate).await?;
+            let scope = TenantScope::new(&policy, folder, &plan.client, &plan.name);
+            scope.enter(names).await?;
             let window = names.iter().map(|it| Tenant::named(it)).collect();
             self.scan_window(window).await?;
-            let deactivate = || obligations::deactivate_own(folder, client, name, names);
-            policy.run("deactivate tenants", deactivate).await?;
+            scope.leave(names).await?;
         }
         Ok(self.report)
     }

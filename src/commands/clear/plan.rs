@@ -16,6 +16,7 @@ use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::obligations::definition::Kept;
 use crate::commands::live::permissions::{self, Step};
+use crate::commands::live::tenants::WINDOW;
 use crate::commands::live::{lookup, source};
 use crate::commands::session::Session;
 use crate::commands::session::estimate;
@@ -360,9 +361,6 @@ async fn find_or_interrupted(
     }))
 }
 
-/// The maximum number of inactive tenants that are activated at the same time.
-pub(super) const MAX_ACTIVATED: usize = 8;
-
 /// The names of the selected tenants that are inactive.
 fn inactive(request: &ClearOptions, tenants: &[TenantState]) -> Result<Vec<String>> {
     let chosen = chosen_names(request, tenants)?;
@@ -402,8 +400,8 @@ fn check_tenants(
             "objects of inactive tenants cannot be deleted by id",
             "pass --activate-tenants or --skip-inactive",
         )),
-        (Some(_), ClearInactive::Activate) if method == ClearMethod::ById && inactive.len() > MAX_ACTIVATED => return Err(usage(
-            &format!("{} inactive tenants are too many to delete by id; at most {MAX_ACTIVATED} are activated at the same time", grouped(count)),
+        (Some(_), ClearInactive::Activate) if method == ClearMethod::ById && inactive.len() > WINDOW => return Err(usage(
+            &format!("{} inactive tenants are too many to delete by id; at most {WINDOW} are activated at the same time", grouped(count)),
             "select fewer with --tenant",
         )),
         (Some(_), ClearInactive::Skip) if method == ClearMethod::Recreate || request.delete_schema => return Err(usage(

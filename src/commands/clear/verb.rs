@@ -6,7 +6,6 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 use crate::commands::clear::facts::{Check, ClearFacts, Left, Stage};
-use crate::commands::clear::plan::MAX_ACTIVATED;
 use crate::commands::clear::recreate::Recreation;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::listing::reconcile;
@@ -17,6 +16,8 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{LastDeletion, first_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
+use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::tenants::owed;
 use crate::commands::session::Session;
 use crate::commands::session::notes::began;
 use crate::count::counted;
@@ -249,7 +250,7 @@ impl Clear<'_> {
             if !cold.is_empty() {
                 self.announce("count the objects of inactive tenants");
             }
-            for some in cold.chunks(MAX_ACTIVATED) {
+            for some in cold.chunks(WINDOW) {
                 count += self.count_activated(some).await?;
             }
         }
@@ -258,10 +259,10 @@ impl Clear<'_> {
 
     async fn count_activated(&self, tenants: &[String]) -> Result<u64> {
         let name = &self.request.collection;
-        obligations::activate(&self.folder, &self.client, name, tenants).await?;
+        owed::activate(&self.folder, &self.client, name, tenants).await?;
         let named: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
         let count = self.client.count_in(name, &named).await?;
-        obligations::deactivate_own(&self.folder, &self.client, name, tenants).await?;
+        owed::deactivate_own(&self.folder, &self.client, name, tenants).await?;
         Ok(count)
     }
 
@@ -272,7 +273,7 @@ impl Clear<'_> {
         }
         let tenants: Vec<String> = self.to_activate.iter().map(Tenant::to_string).collect();
         let name = &self.request.collection;
-        let activate = || obligations::activate(&self.folder, &self.client, name, &tenants);
+        let activate = || owed::activate(&self.folder, &self.client, name, &tenants);
         self.activated.get_or_try_init(activate).await?;
         Ok(true)
     }

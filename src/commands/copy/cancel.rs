@@ -6,7 +6,7 @@ use crate::commands::copy::plan::alias;
 use crate::commands::live::identity::{as_source, check_address};
 use crate::commands::live::indexes;
 use crate::commands::live::obligations;
-use crate::commands::live::tenants::record::TenantRecord;
+use crate::commands::live::tenants::undo;
 use crate::commands::receiver::cancel_targets;
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
@@ -28,7 +28,7 @@ pub(in crate::commands) async fn cancel(
     let state = folder.state()?;
     if indexes::has_nudges(&folder)?
         || !folder.obligations()?.is_empty()
-        || !TenantRecord::all(&folder)?.is_empty()
+        || undo::is_due(&folder, &state)?
     {
         let (source, target) = (source.client(Role::Source)?, target.client(Role::Target)?);
         check_address(session, &as_source(&state)?, &source)?;

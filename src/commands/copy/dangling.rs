@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::commands::copy::changes::{Comparison, End};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
-use crate::commands::live::obligations::{activate, deactivate_own};
+use crate::commands::live::tenants::owed::{activate, deactivate_own};
 use crate::commands::live::tenants::presence::Obstacle;
 use crate::commands::receiver::{ContentHasher, Dangling};
 use crate::error::Result;

@@ -98,6 +98,9 @@ pub(super) struct MemberFacts {
     cut_over: Option<CutOver>,
     /// True once the collection is handed over to the user.
     pub is_released: bool,
+    /// True while its tenants stay active for the references of a collection that has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_kept_active: bool,
     /// True if a pattern had matched the source, and it was deleted during the job.
     #[serde(default)]
     pub is_source_deleted: bool,

@@ -394,8 +394,33 @@ impl Member<'_> {
         })
     }
 
-    /// Sets tenant states, automation flags and aliases.
-    pub async fn settle(&self, facts: &MemberFacts) -> Result<Settled> {
+    /// Sets tenant states, automation flags and aliases. With `is_needed_later`, the tenants stay active until a later run
+    /// calls this again.
+    pub async fn settle(&self, facts: &mut MemberFacts, is_needed_later: bool) -> Result<()> {
+        let (target, mut tenants) = (&self.target, facts.created()?.tenants.clone());
+        let followed = facts.followed_tenants();
+        tenants.retain(|tenant| followed.has(&tenant.name, true));
+        let stays_active = target.keeps_active(&tenants, is_needed_later);
+        if stays_active {
+            tenants.clear();
+        }
+        if facts.is_released {
+            target
+                .settle_late(&facts.created()?.made, tenants, stays_active)
+                .await?;
+        } else {
+            let settled = self.settle_first(facts, tenants).await?;
+            facts.settle(settled);
+        }
+        facts.is_kept_active = stays_active;
+        Ok(())
+    }
+
+    async fn settle_first(
+        &self,
+        facts: &MemberFacts,
+        tenants: Vec<TenantState>,
+    ) -> Result<Settled> {
         let (aliases, unlisted) = match self.request.name == self.request.collection {
             true => {
                 self.source
@@ -409,9 +434,6 @@ impl Member<'_> {
             let folder = &self.target.folder;
             folder.update_state(|state| COPIES_ALIASES.set(state))?;
         }
-        let mut tenants = facts.created()?.tenants.clone();
-        let followed = facts.followed_tenants();
-        tenants.retain(|tenant| followed.has(&tenant.name, true));
         let version = version_numbers(&self.version).unwrap_or_default();
         let made = &facts.created()?.made;
         // This may activate tenants of the target, so it comes first.

@@ -12,7 +12,7 @@ use crate::commands::copy::report::Judged;
 use crate::commands::copy::request::{CATCH_UP, block_writes, switches_aliases};
 use crate::commands::copy::sync;
 use crate::commands::live::tenants::sink::ActivatingSink;
-use crate::commands::receiver::{Finished, dependents};
+use crate::commands::receiver::{Finished, dependents, is_needed_later};
 use crate::commands::session::rejects::{self, SameReason};
 use crate::commands::session::{Session, add_to_report};
 use crate::engine::{Ends, FarSource, Stage as _, Verb};
@@ -49,10 +49,12 @@ impl Copy<'_> {
     async fn run_stage(&self, stage: Stage, job: &Job, facts: &mut CopyFacts) -> Result<()> {
         let mut group: Vec<Participant<'_>> = self.members.iter().zip(&mut facts.members).collect();
         group.retain(|(member, facts)| {
-            // A later run may be the first to ask for the comparison.
-            let is_late = matches!(stage, Stage::Verify)
-                && facts.is_released
-                && facts.verification().is_err();
+            let is_late = match stage {
+                // A later run may be the first to ask for the comparison.
+                Stage::Verify => facts.is_released && facts.verification().is_err(),
+                Stage::Settle => facts.is_released && facts.is_kept_active,
+                _ => false,
+            };
             let is_for_all = matches!(stage, Stage::Sync | Stage::CheckStandbys);
             !facts.is_source_deleted && (is_late || is_for_all || is_open(job, member, facts))
         });
@@ -190,11 +192,13 @@ async fn run_one(
             facts.verify(member.verify(facts).await?);
         }
         Stage::RecordStandby => sync::record_standby(member, job, facts).await?,
-        Stage::Settle => facts.settle(member.settle(facts).await?),
+        Stage::Settle => {
+            let group = group.iter().map(|it| (it.number, &it.target));
+            let is_needed = is_needed_later(group, job, &member.target.name);
+            member.settle(facts, is_needed).await?;
+        }
         Stage::Release => {
-            member.target.remember_what_is_left().await?;
-            member.target.inactive.forget()?;
-            member.target.release()?;
+            member.target.hand_over(facts.is_kept_active).await?;
             facts.is_released = true;
         }
         _ => {}

@@ -4,8 +4,7 @@ use crate::commands::live::identity::{Doubt, Marks, Same, ask, refused};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::server::ServerHandle;
-use crate::commands::live::tenants::inactive::states;
-use crate::commands::live::tenants::record::TenantRecord;
+use crate::commands::live::tenants::undo;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::{Event, Plan};
@@ -158,33 +157,7 @@ pub(in crate::commands) async fn cancel_targets(
     }
     obligations::put_back_except(session, (folder, state), client, &gone).await?;
     // Last, because only active tenants identify a collection.
-    deactivate_recorded(session, client, folder, state).await
-}
-
-/// Deactivates the tenants that an interrupted job has left active, in the collections that are proven to be its targets.
-pub(super) async fn deactivate_recorded(
-    session: &Session,
-    client: &Client,
-    folder: &JobFolder,
-    state: &State,
-) -> Result<()> {
-    let policy = session.first_contact();
-    for (name, record) in TenantRecord::all(folder)? {
-        let name = CollectionName::parse(&name)?;
-        let marks = Marks::read(folder, state, &name)?;
-        if !ask(&policy, client, &name, &marks).await?.is_yes() {
-            continue;
-        }
-        let listed = policy.run("list tenants", || client.tenants(&name)).await?;
-        let left = active(&listed)
-            .into_iter()
-            .filter(|it| record.tenants.contains(it));
-        let left = states(&left.collect(), TenantStatus::Cold);
-        policy
-            .run("deactivate tenants", || client.set_tenants(&name, &left))
-            .await?;
-    }
-    Ok(())
+    undo::in_targets(session, client, folder, state).await
 }
 
 /// Removes the collections only if the job is proven to have created each of them.

@@ -10,8 +10,9 @@ use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{Same, first_witnesses, look_at};
 use crate::commands::live::obligations::definition::active;
+use crate::commands::live::tenants::undo;
 use crate::commands::live::{lookup, obligations};
-use crate::commands::receiver::created::{Created, deactivate_recorded, has_only_active_tenants};
+use crate::commands::receiver::created::{Created, has_only_active_tenants};
 use crate::commands::receiver::properties::check_definition;
 use crate::commands::receiver::{Additions, Target};
 use crate::commands::session;
@@ -273,7 +274,7 @@ impl Target<'_> {
             let (folder, client) = (&self.folder, &self.client);
             obligations::settle_if_same(self.session, folder, client, &self.guard).await?;
             if self.rules.activates_tenants {
-                deactivate_recorded(self.session, client, folder, &folder.state()?).await?;
+                undo::in_targets(self.session, client, folder, &folder.state()?).await?;
             }
         }
         let there = self.session.at(&self.client).collection(&self.name);

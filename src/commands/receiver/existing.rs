@@ -9,8 +9,9 @@ use crate::commands::live::identity::{
     record_move, refused, unfinished_writers,
 };
 use crate::commands::live::obligations;
-use crate::commands::live::tenants::activation::WINDOW;
+use crate::commands::live::tenants::owed;
 use crate::commands::live::tenants::record::TenantRecord;
+use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::created::cancel_hint;
 use crate::commands::receiver::{Created, Rules, check_merge, put_by_hand};
 use crate::commands::session::Session;
@@ -48,9 +49,12 @@ impl Existing<'_> {
             )
             .with_hint(words.new)),
             Collection::Found(definition) if !self.rules.merge => {
-                let policy = self.session.context().policy;
-                let count = || self.client.count(name, &Tenant::NONE);
-                let holds = match policy.run("count objects", count).await {
+                let holds = match self
+                    .session
+                    .at(self.client)
+                    .count(name, &Tenant::NONE)
+                    .await
+                {
                     Ok(count) => format!(" and holds {}", counted(count, "object")),
                     Err(_) if definition.has_tenants()? => String::new(),
                     Err(error) => return Err(error),
@@ -125,8 +129,7 @@ impl Existing<'_> {
             return Ok(());
         }
         let (client, name) = (self.client, self.name);
-        let policy = self.session.context().policy;
-        let there = policy.run("list tenants", || client.tenants(name)).await?;
+        let there = self.session.at(client).tenants(name).await?;
         let own = own.map(|job| TenantRecord::of_job(&self.session.state, job, name));
         let own = own.transpose()?.unwrap_or_default().tenants;
         let blocks = |tenant: &&TenantState| {
@@ -156,9 +159,8 @@ impl Existing<'_> {
         let Collection::Found(definition) = self.there else {
             return Ok(false);
         };
-        let policy = self.session.context().policy;
-        let count = || self.client.count(self.name, &Tenant::NONE);
-        Ok(definition.has_tenants()? || policy.run("count objects", count).await? > 0)
+        let count = self.session.at(self.client).count(self.name, &Tenant::NONE);
+        Ok(definition.has_tenants()? || count.await? > 0)
     }
 
     /// True if the user has confirmed the merge for the job that continues, and this is still its collection.
@@ -183,39 +185,6 @@ impl Existing<'_> {
             return ask_activating(&policy, self.client, self.name, marks, folder).await;
         }
         ask(&policy, self.client, self.name, marks).await
-    }
-
-    /// Like [`ask_activating`], for the target of a copy. The obligations of a copy to deactivate tenants concern its source,
-    /// so a file of its own names these tenants until they are inactive again.
-    async fn identify_copy(&self, folder: &JobFolder, marks: &Marks) -> Result<Same> {
-        let (client, name, policy) = (self.client, self.name, self.session.context().policy);
-        let file = format!("activated-{name}");
-        let set = async |names: &str, status| {
-            let names = Vec::from_iter(names.lines().map(str::to_owned));
-            let mut states = policy
-                .run("check tenants", || client.states_of(name, &names))
-                .await?;
-            states.iter_mut().for_each(|it| it.status = status);
-            policy
-                .run("set the status of tenants", || {
-                    client.set_tenants(name, &states)
-                })
-                .await
-        };
-        let mut activated = folder.text(&file)?.unwrap_or_default();
-        let mut same = ask(&policy, client, name, marks).await?;
-        if matches!(same, Same::Unknown(Doubt::Inactive(_))) {
-            let mut tenants = marks.witness_tenants();
-            tenants.truncate(WINDOW);
-            activated = tenants.join("\n");
-            folder.save(&file, activated.as_bytes())?;
-            set(&activated, TenantStatus::Hot).await?;
-            same = ask(&policy, client, name, marks).await?;
-        } else if activated.is_empty() || !same.is_yes() {
-            return Ok(same);
-        }
-        set(&activated, TenantStatus::Cold).await?;
-        folder.save(&file, b"").map(|()| same)
     }
 
     /// Decides whether the unfinished job continues with this collection. `tally` counts what the job has committed to it.
@@ -250,14 +219,22 @@ impl Existing<'_> {
         let policy = session.context().policy;
         let is_claimed = Created::claim(&folder.obligations()?, name).is_some();
         // After its count, the job may itself have deactivated the tenants of all witnesses.
-        let is_restore = state.spec.identity.kind == JobKind::Restore;
-        let same = if is_restore && is_claimed && marks.left.is_some() && !session.is_dry_run {
+        let is_own = match state.spec.identity.kind {
+            JobKind::Restore => is_claimed,
+            _ => !self.rules.merge,
+        };
+        let same = if is_own && marks.left.is_some() && !session.is_dry_run {
             ask_activating(&policy, client, name, &marks, folder).await?
-        } else if !is_restore && !self.rules.merge && marks.left.is_some() && !session.is_dry_run {
-            self.identify_copy(folder, &marks).await?
         } else {
             self.identify(folder, &marks).await?
         };
+        if same.is_yes() && !session.is_dry_run {
+            // The last run may have been killed during this check.
+            let left = Vec::from_iter(owed::in_target_of_copy(folder, name)?);
+            TenantScope::new(&policy, folder, client, name)
+                .leave(&left)
+                .await?;
+        }
         let has_committed = match &same {
             // The objects of other shares are there, too. The count at the end shows that all have met one collection.
             Same::Unknown(Doubt::NoMarks(_)) if PLANNED.is_in(state) => return Ok(Fate::Continues),

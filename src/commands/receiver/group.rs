@@ -4,7 +4,7 @@ use crate::commands::receiver::Target;
 use crate::commands::session::{is_forbidden, is_refusal};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, Member, Verdict};
+use crate::job::{Identity, Job, Member, Verdict};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 
@@ -40,6 +40,16 @@ pub(in crate::commands) fn dependents(
         }
     }
     found.iter().skip(1).map(|(number, _)| *number).collect()
+}
+
+/// True if a collection of the group that has failed refers to this one.
+pub(in crate::commands) fn is_needed_later<'t, 's: 't>(
+    group: impl IntoIterator<Item = (Member, &'t Target<'s>)>,
+    job: &Job,
+    name: &CollectionName,
+) -> bool {
+    let mut group = group.into_iter();
+    group.any(|(number, it)| job.set_aside.contains_key(&number) && it.refers_to(name))
 }
 
 /// The names of a group for progress and summary. Whoever shows them puts them in backticks.

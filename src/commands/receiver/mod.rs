@@ -59,8 +59,8 @@ pub(super) use definition::Wanted;
 pub(super) use existing::Existing;
 pub(super) use expiry::Expiry;
 pub(super) use group::{
-    Finished, decode_definitions, dependents, encode_definitions, subject_of, take_back_all,
-    with_complete,
+    Finished, decode_definitions, dependents, encode_definitions, is_needed_later, subject_of,
+    take_back_all, with_complete,
 };
 pub(super) use indexing::Indexing;
 pub(super) use left::changes_since;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::commands::live::obligations::definition::active;
+use crate::commands::live::tenants::change;
 use crate::commands::live::tenants::inactive::CREATED_AT_ONCE;
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{Made, Target};
@@ -145,7 +146,7 @@ impl Target<'_> {
     }
 
     /// Deactivates those of these tenants that are to be inactive, unless they were active before the job.
-    pub async fn deactivate(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
+    async fn deactivate(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
         tenants.retain(|tenant| tenant.status == TenantStatus::Cold);
         let was_active = |tenant: &TenantState| made.active.contains(&Tenant::named(&tenant.name));
         let (in_use, others): (Vec<_>, Vec<_>) = tenants.into_iter().partition(was_active);
@@ -159,7 +160,49 @@ impl Target<'_> {
             ));
         }
         self.inactive.create_all().await?;
-        self.client.set_tenants(&self.name, &others).await
+        change::set(&self.client, &self.name, &others).await
+    }
+
+    /// True if these tenants cannot get their final states yet, because a collection that has failed refers to them. Its
+    /// references can only be written to active tenants.
+    pub fn keeps_active(&self, tenants: &[TenantState], is_needed_later: bool) -> bool {
+        if !is_needed_later || tenants.iter().all(|it| it.status != TenantStatus::Cold) {
+            return false;
+        }
+        let which = if self.inactive.is_empty() {
+            "all"
+        } else {
+            "some"
+        };
+        self.session.warn(&format!(
+            "{which} tenants of `{}` stay active until the job is finished, because a collection that has failed refers to them",
+            self.name
+        ));
+        true
+    }
+
+    /// Gives the tenants their final states after the collection was handed over with active ones.
+    pub async fn settle_late(
+        &self,
+        made: &Made,
+        tenants: Vec<TenantState>,
+        stays_active: bool,
+    ) -> Result<()> {
+        self.guard.check().await?;
+        self.deactivate(made, tenants).await?;
+        if !stays_active {
+            self.inactive.forget()?;
+        }
+        self.remember_what_is_left().await
+    }
+
+    /// Hands the collection over to the user: a restart must not delete it any more.
+    pub async fn hand_over(&self, is_kept_active: bool) -> Result<()> {
+        self.remember_what_is_left().await?;
+        if !is_kept_active {
+            self.inactive.forget()?;
+        }
+        self.release()
     }
 
     pub async fn count_all(&self, definition: &Definition) -> Result<u64> {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::live::obligations::definition::active;
-use crate::commands::live::tenants::activation::{TenantsToActivate, WINDOW};
+use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::receiver::Target;
 use crate::error::Result;

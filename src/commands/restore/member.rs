@@ -283,28 +283,16 @@ impl Member<'_> {
     /// active until a later run calls this again.
     pub async fn settle(&self, facts: &mut MemberFacts, is_needed_later: bool) -> Result<()> {
         let (target, mut tenants) = (&self.target, self.tenants(facts)?);
-        let stays_active =
-            is_needed_later && tenants.iter().any(|it| it.status == TenantStatus::Cold);
+        let stays_active = target.keeps_active(&tenants, is_needed_later);
         if stays_active {
             tenants.clear();
-            let which = if target.inactive.is_empty() {
-                "all"
-            } else {
-                "some"
-            };
-            self.session.warn(&format!(
-                "{which} tenants of `{}` stay active until the job is finished, because a collection that has failed refers to them",
-                target.name
-            ));
         }
         if facts.is_released {
-            target.guard.check().await?;
-            target.deactivate(facts.made()?, tenants).await?;
-            if !stays_active {
-                target.inactive.forget()?;
-            }
+            target
+                .settle_late(facts.made()?, tenants, stays_active)
+                .await?;
             facts.is_kept_active = stays_active;
-            return target.remember_what_is_left().await;
+            return Ok(());
         }
         let aliases = match self.request.name {
             None if self.request.retry.is_none() => self.request.other_aliases(&self.archive),

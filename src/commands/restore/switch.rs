@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::permissions::{self, Step};
-use crate::commands::live::tenants::inactive::states;
+use crate::commands::live::tenants::change;
 use crate::commands::receiver::{Caution, has_aliases, look_up_alias, put_by_hand};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::facts::MemberFacts;
@@ -167,10 +167,12 @@ impl Member<'_> {
         if due.is_empty() {
             return Ok(());
         }
-        target
-            .client
-            .set_tenants(&target.name, &states(&due, TenantStatus::Hot))
-            .await?;
+        change::set(
+            &target.client,
+            &target.name,
+            &change::states(&due, TenantStatus::Hot),
+        )
+        .await?;
         // A tenant that can be counted is loaded.
         target
             .client

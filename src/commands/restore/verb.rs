@@ -5,7 +5,9 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::commands::live::tenants::sink::ActivatingSink;
-use crate::commands::receiver::{Finished, FoundConflicts, dependents, with_complete};
+use crate::commands::receiver::{
+    Finished, FoundConflicts, dependents, is_needed_later, with_complete,
+};
 use crate::commands::restore::dangling::find_dangling;
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts, Stage};
 use crate::commands::restore::member::Member;
@@ -103,15 +105,6 @@ impl<'a> Restore<'a> {
                 .update_state(|state| note.set(state, &is_damaged))?;
         }
         Ok(())
-    }
-
-    /// True if a collection that has failed refers to this one. Its references can only be written to active tenants.
-    fn is_needed_later(&self, member: &Member<'_>, job: &Job) -> bool {
-        let mut failed = self
-            .members
-            .iter()
-            .filter(|it| job.set_aside.contains_key(&it.number));
-        failed.any(|it| it.target.refers_to(&member.target.name))
     }
 
     /// Records the server's time before a merge. If its rejects are sent again, it tells which objects were changed since.
@@ -274,11 +267,7 @@ async fn run_one(
         Stage::Verify => {}
         Stage::Settle => member.settle(facts, is_needed_later).await?,
         Stage::Release => {
-            member.target.remember_what_is_left().await?;
-            if !facts.is_kept_active {
-                member.target.inactive.forget()?;
-            }
-            member.target.release()?;
+            member.target.hand_over(facts.is_kept_active).await?;
             facts.is_released = true;
         }
     }
@@ -363,8 +352,9 @@ impl Verb for Restore<'_> {
             };
             let is_over = facts.is_released && !is_late;
             if !job.set_aside.contains_key(&member.number) && !is_over {
-                let outcome =
-                    run_one(member, stage, job, facts, self.is_needed_later(member, job)).await;
+                let group = self.members.iter().map(|it| (it.number, &it.target));
+                let is_needed = is_needed_later(group, job, &member.target.name);
+                let outcome = run_one(member, stage, job, facts, is_needed).await;
                 outcome.map_err(|error| of(member, error))?;
             }
         }

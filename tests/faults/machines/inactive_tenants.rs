@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use elysiactl::sandbox::{Fault, Rule, When};
 use support::program::Moment;
 
 use super::partitions::{FINISH, task};
@@ -204,4 +205,84 @@ fn shares_deactivate_the_tenants_that_they_have_filled() {
     site.run(FINISH).with(0);
     assert_same(&source, &site.world, &["Author"]);
     assert!(most() <= FEW + 3, "{}", most());
+}
+
+#[test]
+fn a_group_copy_that_partly_fails_can_still_activate_the_tenants_that_its_references_need() {
+    // Few inactive tenants stay active, and many are activated in turn.
+    for tenants in ["--tenant t01,t02", ""] {
+        let (source, target) = (library(Store::new(), 1), World::new(Settings::default()));
+        let faults = source.sandbox.faults().clone();
+        target.at_request(1, ("POST", "/v1/schema"), move || {
+            faults.add(Rule::new(
+                "GET",
+                "/v1/objects?class=Article",
+                When::Always,
+                support::status(422),
+            ));
+        });
+        let url = target.sandbox.url();
+        let copy =
+            format!("col copy Article Author --to {url} --activate-tenants --resume {tenants}");
+        let failed = source.run(&copy).with(6);
+        assert_says(&failed, "1 of 2 collections are complete");
+
+        source.sandbox.faults().clear();
+        let (store, needed) = (target.store().clone(), Arc::new(AtomicUsize::new(0)));
+        let seen = needed.clone();
+        target.at_request(1, ("POST", "/v1/batch/references"), move || {
+            let is_active = store.tenants("Author")["t01"] == Activity::Hot;
+            seen.store(is_active.into(), Ordering::Relaxed);
+        });
+        source.run(&format!("{copy} --workers 1")).with(0);
+        assert_eq!(needed.load(Ordering::Relaxed), 1, "{tenants}");
+        for name in NAMES {
+            assert_eq!(
+                active(target.store(), name),
+                usize::from(tenants.is_empty())
+            );
+        }
+    }
+}
+
+#[test]
+fn tenants_that_identify_the_target_of_a_copy_are_deactivated_after_a_kill() {
+    const SET: (&str, &str) = ("PUT", "/v1/schema/Copy/tenants");
+    for way in ["cancel", "resume"] {
+        let world = library(Store::new(), 1);
+        let copy = "col copy Author Copy --activate-tenants --tenant t01,t02 --resume";
+        world.run_killed(copy, 1, SET, Moment::After);
+        assert_eq!(active(world.store(), "Copy"), 0);
+        world.run_killed(copy, 1, SET, Moment::After);
+        assert_ne!(active(world.store(), "Copy"), 0);
+        world
+            .run(&format!("jobs {way} {}", world.unfinished().unwrap()))
+            .with(0);
+        assert_eq!(active(world.store(), "Copy"), 0, "{way}");
+    }
+}
+
+#[test]
+fn a_tenant_that_is_activated_to_put_vectors_back_is_deactivated_after_a_kill() {
+    let source = library(Store::new(), 1);
+    let restore = format!(
+        "col restore {} --tenant t20 --workers 1",
+        archive(&source, "Author")
+    );
+    let target = World::new(Settings::default());
+    let cut = Rule::new(BATCH.0, BATCH.1, When::Nth(1..=1), Fault::ResetAfter);
+    target.sandbox.faults().add(cut);
+    target.run_killed(&restore, 2, BATCH, Moment::After);
+    target.store().set_activity("Author", "t20", Activity::Cold);
+
+    let cancel = format!("jobs cancel {}", target.unfinished().unwrap());
+    target.run_killed(
+        &cancel,
+        1,
+        ("PUT", "/v1/schema/Author/tenants"),
+        Moment::After,
+    );
+    assert_eq!(active(target.store(), "Author"), 1);
+    target.run(&cancel).with(0);
+    assert_eq!(active(target.store(), "Author"), 0);
 }

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use crate::commands::clear::recreate::owner::{Owner, Shape};
 use crate::commands::clear::recreate::{CREATED, Recreation};
 use crate::commands::live::obligations::definition::Kept;
+use crate::commands::live::tenants::change;
 use crate::error::{Error, Result};
 use crate::model::Definition;
 use crate::model::set_member;
@@ -156,7 +157,7 @@ impl Recreation {
             .filter(|tenant| !now.contains(tenant))
             .cloned()
             .collect();
-        self.client.set_tenants(&self.name, &others).await
+        change::set(&self.client, &self.name, &others).await
     }
 }
 

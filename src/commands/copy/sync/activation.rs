@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::TenantPair;
-use crate::commands::live::obligations;
+use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::live::tenants::{WINDOW, change};
 use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant};
-use crate::weaviate::{TenantState, TenantStatus};
+use crate::weaviate::TenantStatus;
 
-/// The maximum number of inactive tenants of a collection that are active at the same time.
-const WINDOW: usize = 8;
 /// The maximum number of all tenants in a window. It is read again if one of them is deleted or deactivated meanwhile.
 const MAX_TENANTS: usize = 64;
 
@@ -77,32 +76,27 @@ impl Standby<'_> {
         };
         (done.source, done.standby) = (names(source), names(standby));
         let (policy, name) = (self.session.context().policy, &self.request.collection);
-        if !source.is_empty() {
-            let activate = || obligations::activate(folder, self.source, name, &done.source);
-            policy.run("activate tenants", activate).await?;
-        }
+        TenantScope::new(&policy, folder, self.source, name)
+            .enter(&done.source)
+            .await?;
         self.set_status(&done.standby, TenantStatus::Hot).await
     }
 
     pub async fn deactivate(&self, done: Activated) -> Result<()> {
         if let Some(folder) = self.folder {
             let (policy, name) = (self.session.context().policy, &self.request.collection);
-            let deactivate =
-                || obligations::deactivate_own(folder, self.source, name, &done.source);
-            policy.run("deactivate tenants", deactivate).await?;
+            TenantScope::new(&policy, folder, self.source, name)
+                .leave(&done.source)
+                .await?;
         }
         self.set_status(&done.standby, TenantStatus::Cold).await
     }
 
     /// Sets the status of tenants of the standby.
     pub async fn set_status(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
-        let state = |name: &String| TenantState {
-            name: name.clone(),
-            status,
-        };
-        let states: Vec<TenantState> = tenants.iter().map(state).collect();
+        let states = change::states(tenants, status);
         let (policy, name) = (self.session.context().policy, &self.request.name);
-        let set = || self.target.set_tenants(name, &states);
+        let set = || change::set(self.target, name, &states);
         policy.run("set the status of tenants", set).await
     }
 }

@@ -3,16 +3,14 @@
 //! Only for a job that may activate tenants anyway. The tenants are recorded before they are activated.
 
 use super::{Doubt, Marks, Same, look};
-use crate::commands::live::obligations::{activate, deactivate_own};
+use crate::commands::live::tenants::WINDOW;
 use crate::commands::live::tenants::presence::with_status;
+use crate::commands::live::tenants::scope::TenantScope;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::CollectionName;
 use crate::retry::Policy;
 use crate::weaviate::{Client, TenantStatus};
-
-/// The maximum number of tenants that are activated at the same time.
-const MAX_ACTIVATED: usize = 8;
 
 /// Identifies the collection. Activates the tenants of witnesses only if no other witness proves it.
 pub(crate) async fn ask_activating(
@@ -37,14 +35,12 @@ pub(crate) async fn ask_activating(
         Err(error) if error.kind() == client.role().refused() => return Ok(same),
         inactive => inactive?,
     };
-    inactive.truncate(MAX_ACTIVATED);
+    inactive.truncate(WINDOW);
     if inactive.is_empty() {
         return Ok(same);
     }
-    let wake = || activate(folder, client, name, &inactive);
-    policy.run("activate tenants", wake).await?;
-    let same = policy.run("check the collection", ask).await;
-    let put_back = || deactivate_own(folder, client, name, &inactive);
-    policy.run("deactivate tenants", put_back).await?;
-    same
+    let scope = TenantScope::new(policy, folder, client, name);
+    scope
+        .with_active(&inactive, policy.run("check the collection", ask))
+        .await
 }

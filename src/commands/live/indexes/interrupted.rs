@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use crate::commands::live::obligations;
+use crate::commands::live::server::ServerHandle;
+use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Key};
-use crate::weaviate::{Client, Collection, Doubts, Mender, TenantState, TenantStatus};
+use crate::retry::Policy;
+use crate::weaviate::{Client, Collection, Doubts, Mender};
 
 /// The mender for one collection of a job. A run must have only one.
 pub(crate) fn mender_of(
@@ -53,8 +55,8 @@ pub(crate) async fn put_back(
 ) -> Result<()> {
     for (name, doubts) in with_nudges(folder)? {
         let policy = session.first_contact();
-        policy.run("ask for the version", || client.meta()).await?;
-        let found = policy.run("find the collection", || client.collection(&name));
+        ServerHandle::new(&policy, client).meta().await?;
+        let found = ServerHandle::new(&policy, client).collection(&name);
         let Collection::Found(definition) = found.await? else {
             continue;
         };
@@ -62,8 +64,10 @@ pub(crate) async fn put_back(
         // Its record stays as it is, because a request with a nudge may still arrive.
         let mender = Mender::new(client.clone(), &definition, doubts, Box::new(|_| Ok(())))?;
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
+        let policy = session.context().policy;
+        let scope = TenantScope::new(&policy, folder, client, &name);
         for keys in tenants {
-            Box::pin(put_back_in_tenant(session, (client, &name), &mender, keys)).await?;
+            Box::pin(put_back_in_tenant(&scope, &policy, &mender, keys)).await?;
         }
     }
     Ok(())
@@ -71,29 +75,13 @@ pub(crate) async fn put_back(
 
 /// A run that fails deactivates the tenants that it has activated.
 async fn put_back_in_tenant(
-    session: &Session,
-    (client, name): (&Client, &CollectionName),
+    scope: &TenantScope<'_>,
+    policy: &Policy,
     mender: &Mender,
     keys: &[Key],
 ) -> Result<()> {
-    let (policy, mut inactive) = (session.context().policy, Vec::new());
-    if let Some(tenant) = keys[0].tenant.name() {
-        let tenants = [tenant.to_owned()];
-        let states = policy
-            .run("list tenants", || client.states_of(name, &tenants))
-            .await?;
-        if states.iter().any(|it| it.status == TenantStatus::Cold) {
-            let active = [TenantState {
-                name: tenant.to_owned(),
-                status: TenantStatus::Hot,
-            }];
-            policy
-                .run("activate tenants", || client.set_tenants(name, &active))
-                .await?;
-            inactive.extend(tenants);
-        }
-    }
-    let outcome = async {
+    let tenants = Vec::from_iter(keys[0].tenant.name().map(str::to_owned));
+    let work = async {
         for some in keys.chunks(Mender::AT_ONCE) {
             policy
                 .run("put vectors back", || mender.put_back(some))
@@ -101,12 +89,7 @@ async fn put_back_in_tenant(
         }
         Ok(())
     };
-    let outcome = outcome.await;
-    if !inactive.is_empty() {
-        let deactivate = || obligations::deactivate(client, name, &inactive);
-        policy.run("deactivate tenants", deactivate).await?;
-    }
-    outcome
+    scope.with_active(&tenants, work).await
 }
 
 /// Tells whoever cancels a job that it may leave objects which no search finds.

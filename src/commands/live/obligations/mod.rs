@@ -6,15 +6,13 @@
 pub(crate) mod blocked_writes;
 pub(crate) mod definition;
 pub(crate) mod drain;
-mod tenants;
-
-pub(crate) use tenants::{activate, activated, deactivate, deactivate_own};
 
 use std::collections::BTreeSet;
 
 use crate::commands::live::identity::{
     Doubt, Guard, Marks, Same, as_source, ask, is_home, is_vouched_at_home,
 };
+use crate::commands::live::tenants::owed::deactivate_unused;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -295,7 +293,7 @@ async fn undo(folder: &JobFolder, client: &Client, owed: &Obligation) -> Result<
                     "collection `{name}` and its tenants no longer exist"
                 )));
             };
-            let count = tenants::deactivate_unused(folder, client, &name, tenants).await?;
+            let count = deactivate_unused(folder, client, &name, tenants).await?;
             Ok(Some(format!(
                 "deactivated {} of `{name}` again",
                 counted(count as u64, "tenant")

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::identity::Guard;
+use crate::commands::live::tenants::WINDOW;
 use crate::commands::live::tenants::presence::{Obstacle, Presence};
 use crate::commands::live::tenants::window::Window;
 use crate::error::Result;
@@ -19,9 +20,6 @@ use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Source};
 use crate::sync::Mutex;
 use crate::weaviate::CollectionSource;
-
-/// The maximum number of inactive tenants that are activated at the same time.
-pub(crate) const WINDOW: usize = 8;
 
 /// A list of this number of tenants costs the server less than a page.
 const LISTED_PER_PAGE: u64 = 500;

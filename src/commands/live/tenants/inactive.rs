@@ -11,7 +11,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::commands::live::identity::Guard;
 use crate::commands::live::obligations::definition::active;
-use crate::commands::live::tenants::activation::WINDOW;
+use crate::commands::live::tenants::WINDOW;
+use crate::commands::live::tenants::change::{self, states};
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::session::shares::SHARE;
 use crate::error::{Error, Kind, Result};
@@ -244,17 +245,9 @@ impl InactiveTenants {
 
     async fn set(&self, tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Result<()> {
         let states = states(tenants, status);
-        let set = self.client.set_tenants(self.guard.name(), &states).await;
+        let set = change::set(&self.client, self.guard.name(), &states).await;
         set.inspect_err(|_| self.guard.distrust())
     }
-}
-
-pub(crate) fn states(tenants: &BTreeSet<Tenant>, status: TenantStatus) -> Vec<TenantState> {
-    let state = |tenant: &Tenant| TenantState {
-        name: tenant.to_string(),
-        status,
-    };
-    tenants.iter().map(state).collect()
 }
 
 /// Divides the tenants of some objects into sorted windows, each with few inactive ones. There is at least one.

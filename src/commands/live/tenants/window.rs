@@ -1,7 +1,7 @@
 //! The inactive tenants that one lane has activated to read them.
 
 use crate::commands::live::handle::{Fields, Handle};
-use crate::commands::live::obligations;
+use crate::commands::live::tenants::owed;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::Tenant;
@@ -29,7 +29,7 @@ impl Window {
 
     pub async fn open(&mut self, live: &Handle, folder: &JobFolder) -> Result<()> {
         if !self.is_active {
-            obligations::activate(folder, &live.client, &live.name, &self.names()).await?;
+            owed::activate(folder, &live.client, &live.name, &self.names()).await?;
             self.is_active = true;
         }
         if !self.is_checked {
@@ -42,7 +42,7 @@ impl Window {
     }
 
     pub async fn close(&self, live: &Handle, folder: &JobFolder) -> Result<()> {
-        obligations::deactivate_own(folder, &live.client, &live.name, &self.names()).await
+        owed::deactivate_own(folder, &live.client, &live.name, &self.names()).await
     }
 
     fn names(&self) -> Vec<String> {

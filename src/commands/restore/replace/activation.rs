@@ -11,6 +11,7 @@ use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{Guard, Marks, spread_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::tenants::activation::TenantsToActivate;
+use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::job::Identity;
@@ -59,11 +60,15 @@ impl<'a> Activation<'a> {
         })
     }
 
+    fn scope(&self) -> TenantScope<'_> {
+        let live = self.live;
+        TenantScope::new(&live.policy, &self.folder, &live.client, &live.name)
+    }
+
     /// Activates the `first` tenants until the end: they may be all that identifies the collection.
     pub async fn start(&mut self, first: &[Tenant]) -> Result<TenantsToActivate> {
-        let (live, names) = (self.live, names(first));
-        let activate = || obligations::activate(&self.folder, &live.client, &live.name, &names);
-        live.policy.run("activate tenants", activate).await?;
+        let live = self.live;
+        self.scope().enter(&names(first)).await?;
         if let Some(marks) = &mut self.marks {
             marks.add(spread_witnesses(live, first).await?);
             marks.save(&self.folder)?;
@@ -76,9 +81,7 @@ impl<'a> Activation<'a> {
 
     /// Deactivates the tenants, however the comparison has ended.
     pub async fn end(self) -> Result<()> {
-        let (live, names) = (self.live, names(self.tenants));
-        let undo = || obligations::deactivate_own(&self.folder, &live.client, &live.name, &names);
-        live.policy.run("deactivate tenants", undo).await?;
+        self.scope().leave(&names(self.tenants)).await?;
         if self.marks.is_some() {
             sole(self.folder)?.remove()?;
         }

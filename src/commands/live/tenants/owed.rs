@@ -1,18 +1,19 @@
 //! Activates inactive tenants for a while, and undoes only that: a tenant that an application has activated before, or
 //! has written to since, stays active. No call retries, and each may be repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::commands::live::tenants::change::{deactivate, switch};
 use crate::commands::live::tenants::presence::with_status;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Tenant};
-use crate::weaviate::{Client, Collection, Role, TenantState, TenantStatus};
+use crate::weaviate::{Client, Collection, Role, TenantStatus};
 
 /// In the state of a job that only reads: its [`Activations`], as JSON.
 const ACTIVATIONS: Note<String> = Note::named("activations");
@@ -50,15 +51,19 @@ pub(crate) async fn activate(
                 .map(|it| it.name),
         );
     }
-    let is_owed = !inactive.is_empty() && !has_own_record(folder, client, name)?;
-    let is_watched = is_owed && only_reads(folder, client)?;
+    let (_, owed) = split_created(folder, client, name, &inactive)?;
+    let is_watched = !owed.is_empty() && only_reads(folder, client)?;
     if is_watched {
         note_activations(folder, name, &inactive, time, &[])?;
     }
-    if is_owed {
-        folder.save_obligation(&obligation(client, name, inactive.clone()))?;
+    if !owed.is_empty() && is_target_of_copy(folder, client)? {
+        let mut all = in_target_of_copy(folder, name)?;
+        all.extend(owed);
+        save_in_target_of_copy(folder, name, all)?;
+    } else if !owed.is_empty() {
+        folder.save_obligation(&obligation(client, name, owed))?;
     }
-    change(
+    switch(
         client,
         name,
         inactive.clone(),
@@ -81,8 +86,19 @@ pub(crate) async fn deactivate_own(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    if has_own_record(folder, client, name)? {
-        return deactivate(client, name, tenants).await;
+    let (created, _) = split_created(folder, client, name, tenants)?;
+    if !created.is_empty() {
+        deactivate(client, name, &created).await?;
+    }
+    if is_target_of_copy(folder, client)? {
+        let (own, others): (BTreeSet<String>, _) = in_target_of_copy(folder, name)?
+            .into_iter()
+            .partition(|it| tenants.contains(it));
+        if !own.is_empty() {
+            deactivate(client, name, &Vec::from_iter(own)).await?;
+            save_in_target_of_copy(folder, name, others)?;
+        }
+        return Ok(());
     }
     for all in recorded(folder, client, name)? {
         let (own, others): (Vec<String>, Vec<String>) =
@@ -109,7 +125,7 @@ pub(crate) fn activated(
 }
 
 /// Deactivates tenants that the job has activated, except those that others have written to. Returns their number.
-pub(super) async fn deactivate_unused(
+pub(in crate::commands::live) async fn deactivate_unused(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -128,7 +144,7 @@ pub(super) async fn deactivate_unused(
         }
     }
     let count = unused.len();
-    change(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
+    switch(client, name, unused, TenantStatus::Hot, TenantStatus::Cold).await?;
     Ok(count)
 }
 
@@ -181,41 +197,49 @@ async fn keeps_objects(client: &Client, name: &CollectionName) -> bool {
     matches!(found, Ok(Collection::Found(it)) if matches!(it.has_ttl(), Ok(false)))
 }
 
-/// Deactivates those of these tenants that are active, whoever has activated them.
-pub(crate) async fn deactivate(
+/// The tenants that a copy has activated in a target. Its obligations concern the source, so a file names them.
+pub(crate) fn in_target_of_copy(
+    folder: &JobFolder,
+    name: &CollectionName,
+) -> Result<BTreeSet<String>> {
+    let text = folder.text(&file_of(name))?.unwrap_or_default();
+    Ok(text.lines().map(str::to_owned).collect())
+}
+
+fn save_in_target_of_copy(
+    folder: &JobFolder,
+    name: &CollectionName,
+    tenants: BTreeSet<String>,
+) -> Result<()> {
+    folder.save(
+        &file_of(name),
+        Vec::from_iter(tenants).join("\n").as_bytes(),
+    )
+}
+
+fn file_of(name: &CollectionName) -> String {
+    format!("activated-{name}")
+}
+
+fn is_target_of_copy(folder: &JobFolder, client: &Client) -> Result<bool> {
+    Ok(client.role() == Role::Target && folder.state()?.spec.identity.kind == JobKind::Copy)
+}
+
+/// Splits tenants into those that the job has created as inactive, which have their own record, and all others.
+pub(super) fn split_created(
+    folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
-) -> Result<()> {
-    let active = with_status(client, name, tenants, TenantStatus::Hot).await?;
-    change(client, name, active, TenantStatus::Hot, TenantStatus::Cold).await
-}
-
-/// The server refuses the request if one tenant was deleted a moment ago. Then it is repeated for the others.
-async fn change(
-    client: &Client,
-    name: &CollectionName,
-    mut tenants: Vec<String>,
-    from: TenantStatus,
-    status: TenantStatus,
-) -> Result<()> {
-    loop {
-        let states = Vec::from_iter(tenants.into_iter().map(|name| TenantState { name, status }));
-        let error = match client.set_tenants(name, &states).await {
-            Err(error) if error.kind() == client.role().refused() => error,
-            done => return done,
-        };
-        let asked = Vec::from_iter(states.into_iter().map(|it| it.name));
-        match with_status(client, name, &asked, from).await {
-            Ok(left) if left.len() < asked.len() => tenants = left,
-            _ => return Err(error),
-        }
-    }
-}
-
-/// A job has a record of its own for the tenants that it keeps inactive in a target.
-fn has_own_record(folder: &JobFolder, client: &Client, name: &CollectionName) -> Result<bool> {
-    Ok(client.role() == Role::Target && !TenantRecord::read(folder, name)?.tenants.is_empty())
+) -> Result<(Vec<String>, Vec<String>)> {
+    let record = match client.role() {
+        Role::Target => TenantRecord::read(folder, name)?,
+        Role::Source => TenantRecord::default(),
+    };
+    Ok(tenants
+        .iter()
+        .cloned()
+        .partition(|it| record.tenants.contains(&Tenant::named(it))))
 }
 
 /// True if every write at this server is that of somebody else.
