@@ -13,7 +13,10 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::live::tenants::record;
 use crate::commands::request::{Request, Work};
-use crate::commands::session::notes::{JOURNAL_LOST, REPLACES, RESUMED, RUN, SKIPS_INDEX_WAIT};
+use crate::commands::session::cancel::forget;
+use crate::commands::session::notes::{
+    JOURNAL_LOST, REPLACED_JOB, REPLACES, RESUMED, RUN, SKIPS_INDEX_WAIT,
+};
 use crate::commands::session::question::{Confirm, Question, Risk};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
 use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe};
@@ -179,7 +182,7 @@ impl<'a> Driver<'a> {
 
     async fn drive_claimed<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
         let session = self.session;
-        let mut earlier = Earlier::find(session, operation.key(), self.unfinished)?;
+        let mut earlier = self.find_earlier(operation)?;
         if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
             operation.check_addresses(&earlier.state)?;
             if !session.is_dry_run {
@@ -227,6 +230,29 @@ impl<'a> Driver<'a> {
             // Most jobs have added it before their first object.
             (Ok(outcome), _) => self.add_access().await.map(|()| outcome),
         }
+    }
+
+    /// Finds the unfinished job. If a restart was interrupted after it had created the new job, deletes the old one first.
+    fn find_earlier(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
+        let (session, key) = (self.session, operation.key());
+        let found = Earlier::find(session, key, self.unfinished)?;
+        if found.is_none() || session.is_dry_run {
+            return Ok(found);
+        }
+        let jobs = session.state.unsettled_jobs()?.into_iter();
+        let mut jobs = Vec::from_iter(jobs.filter_map(|it| it.state.ok()));
+        jobs.retain(|it| !it.is_done && it.spec.identity.is_about_the_same(key));
+        let replaced = Vec::from_iter(jobs.iter().filter_map(|it| REPLACED_JOB.of(it).ok()?));
+        let Some(old) = jobs
+            .iter()
+            .find(|it| replaced.contains(&it.job.to_string()))
+        else {
+            return Ok(found);
+        };
+        drop(found);
+        let folder = Arc::new(session.state.open_job(&old.job)?);
+        forget(folder, old, |folder| operation.discard(folder, old))?;
+        Earlier::find(session, key, self.unfinished)
     }
 
     async fn add_access(&self) -> Result<()> {
@@ -338,12 +364,24 @@ impl<'a> Driver<'a> {
             }
             operation.discard(sole(earlier.folder)?, &earlier.state)
         };
-        // Obligations are recorded in one of the two jobs at any time.
-        if let Some(earlier) = earlier.take_if(|_| taken_over.is_empty()) {
+        // What the new job inherits is recorded in one of the two jobs at any time. Any other job goes first, because its
+        // files may fill the disk.
+        let writes = matches!(operation.key().kind, JobKind::Restore | JobKind::Copy);
+        let is_undone = |it: &Earlier| {
+            it.fate == Fate::Restarts
+                || it
+                    .folder
+                    .obligations()
+                    .is_ok_and(|owed| owed.iter().all(Obligation::may_stay))
+        };
+        if let Some(earlier) =
+            earlier.take_if(|it| taken_over.is_empty() && !(writes && is_undone(it)))
+        {
             discard(earlier)?;
         }
         let new = NewJob {
             taken_over: &taken_over,
+            replaced: earlier.as_ref().map(|it| it.state.job.to_string()),
             doubts,
             inactive_tenants,
             ..self.new_job(operation.work())
@@ -359,6 +397,7 @@ impl<'a> Driver<'a> {
             driver: self,
             work,
             taken_over: &[],
+            replaced: None,
             doubts: None,
             inactive_tenants: None,
         }
@@ -386,6 +425,8 @@ pub(super) struct NewJob<'a> {
     pub driver: &'a Driver<'a>,
     work: Work,
     taken_over: &'a [Obligation],
+    /// The job that it replaces, if that one still exists.
+    replaced: Option<String>,
     /// Set if it replaces a job: what that one has left in doubt in each collection.
     doubts: Option<Vec<(String, Vec<u8>)>>,
     /// The record of the tenants that the earlier job has created as inactive.
@@ -415,6 +456,9 @@ impl NewJob<'_> {
             }
             if self.doubts.is_some() {
                 REPLACES.set(state);
+            }
+            if let Some(job) = &self.replaced {
+                REPLACED_JOB.set(state, job);
             }
             note(state);
         };

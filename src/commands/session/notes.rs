@@ -14,6 +14,8 @@ pub(in crate::commands) const SERVER_TIME: Note<i64> = Note::named("server time"
 pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
 /// The job has taken the place of an unfinished one, whose writes may not be indexed.
 pub(in crate::commands) const REPLACES: Flag = Flag::named("replaces a job");
+/// The id of that job. Both exist for a moment.
+pub(in crate::commands) const REPLACED_JOB: Note<String> = Note::named("replaced job");
 /// True if the last run has `--no-wait-for-index`.
 pub(in crate::commands) const SKIPS_INDEX_WAIT: Note<bool> = Note::named("skips index wait");
 

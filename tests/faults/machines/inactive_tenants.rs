@@ -286,3 +286,52 @@ fn a_tenant_that_is_activated_to_put_vectors_back_is_deactivated_after_a_kill() 
     target.run(&cancel).with(0);
     assert_eq!(active(target.store(), "Author"), 0);
 }
+
+#[test]
+fn a_restart_has_a_job_wherever_it_is_killed() {
+    let world = library(Store::new(), 1);
+    world
+        .run("col copy Author Copy --activate-tenants --tenant t20")
+        .with(0);
+    let copy = "col copy Author Copy --activate-tenants --merge --force";
+    world.run_killed(copy, 1, BATCH, Moment::After);
+    let old = world.unfinished().unwrap();
+    let (folder, saved) = (
+        world.state_dir().join("jobs").join(&old),
+        world.path().join("saved"),
+    );
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([&folder, &saved])
+        .status();
+    assert!(copied.unwrap().success());
+    // This run deactivates the tenants of the source, so all later ones send the same requests.
+    world.run_killed(
+        &format!("{copy} --restart"),
+        1,
+        ("GET", "/v1/schema/Copy"),
+        Moment::Before,
+    );
+    for number in 1.. {
+        world.run_killed(
+            &format!("{copy} --restart"),
+            number,
+            ("", ""),
+            Moment::Before,
+        );
+        if world
+            .unfinished()
+            .expect("the record of the tenants is lost")
+            != old
+        {
+            break;
+        }
+    }
+
+    // As after a kill between the creation of the new job and the deletion of the old one.
+    std::fs::rename(saved, folder).unwrap();
+    world.run(&format!("{copy} --resume")).with(0);
+    assert_eq!(world.unfinished(), None);
+    assert!(world.jobs().iter().all(|it| it.job.to_string() != old));
+    assert!(world.store().dump("Copy") == world.store().dump("Author"));
+}
