@@ -109,7 +109,7 @@ impl Writer for Restored<'_> {
                         .target
                         .write(&policy, (&objects, references), &page)
                         .await?;
-                    if let Some(reject) = left.unlinked.first() {
+                    if let Some(reject) = left.refused.iter().chain(&left.unlinked).next() {
                         // So the next run finds it missing, and does not take it for complete.
                         for it in &left.unlinked {
                             member

@@ -344,3 +344,21 @@ fn a_sync_that_mends_its_standby_does_not_take_that_for_a_promotion() {
         assert_usable(&world);
     }
 }
+
+#[test]
+fn an_object_that_the_server_refuses_to_store_again_is_not_repaired() {
+    let (world, restore) = world_with(json!({}), 0, Store::new());
+    let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
+    let ids = first(&store, 30).split_off(29);
+    let finding = format!("cannot write object {} again", ids[0]);
+    world.at_request(1, FLUSH, move || {
+        store.unindex_ids("Copy", "", &ids);
+        faults.fail_object(ids[0], ObjectFault::Refused);
+    });
+    let ended = world.run(&format!("{restore} --verify")).with(13);
+    assert!(ended.stderr.contains(&finding), "{ended:#?}");
+
+    world.sandbox.faults().clear();
+    world.run(&format!("{restore} --verify --resume")).with(0);
+    assert_usable(&world);
+}
