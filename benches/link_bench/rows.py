@@ -46,15 +46,17 @@ def beside_others(trial: Trial, data: Data, link: Link) -> None:
         reads = python.submit(read, trial.address, name, seconds).result()
         writes = python.submit(data.write, trial.address, "Python" + trial.row.replace("-", ""), seconds).result()
     for verb, job, of_python in zip(("backup", "restore"), jobs, (reads, writes), strict=True):
+        fixed = job.seconds - job.moved / job.steady_speed
         trial.say(
-            f"{verb}: {job.moved / job.seconds / plain:.2f} of plain TCP ({plain / 1e6:.2f} MB/s) by bytes moved, "
-            f"{job.steady_speed / plain:.2f} without start and end, "
+            f"{verb}: steady transfer {job.steady_speed / plain:.2f} of plain TCP ({plain / 1e6:.2f} MB/s), "
+            f"fixed cost {fixed / link.round_trip:.0f} round trips; whole job "
+            f"{job.moved / job.seconds / plain:.2f} by bytes moved, "
             f"{data.payload() / job.seconds / plain:.2f} by payload; {data.objects / job.seconds / of_python:.2f} times Python"
         )
 
 
 def far(trial: Trial, round_trip: float) -> None:
-    trial.say("goal: 0.8 of plain TCP in both directions")
+    trial.say("goal: a steady transfer of 0.8 of plain TCP in both directions")
     beside_others(trial, Data(trial.options.objects), Link(100 / trial.options.scale, round_trip * trial.options.scale))
 
 

@@ -3,11 +3,9 @@
 //!
 //! `calls` says which calls are repeated here. All other failures are left to the caller.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Result};
@@ -24,7 +22,6 @@ mod network;
 mod pending;
 mod status;
 mod tunnel;
-mod warm_up;
 
 use compression::Link;
 use connection::SharedConnection;
@@ -58,8 +55,6 @@ pub(super) struct Grpc {
     buffers: Buffers,
     link: Link,
     throttle: Arc<Throttle>,
-    warming: OnceLock<AbortOnDropHandle<()>>,
-    is_fast: Arc<AtomicBool>,
     network: Network,
     /// The proxy that is used, for display.
     proxy: Option<String>,
@@ -146,8 +141,6 @@ impl Grpc {
             buffers: Buffers::default(),
             link: Link::default(),
             throttle: Arc::default(),
-            warming: OnceLock::new(),
-            is_fast: Arc::default(),
             network,
             proxy: proxy.map(|proxy| proxy.name()),
             tunnel,
@@ -176,13 +169,9 @@ impl Grpc {
     }
 
     fn begin(&self, method: Method, message: Bytes, key: Option<String>) -> Pending {
-        let call = self.call(self.line(method), method, key);
-        Pending::start(self.network.thread(), call, message)
-    }
-
-    fn call(&self, over: &SharedConnection, method: Method, key: Option<String>) -> Call {
+        let over = self.line(method);
         let (http, line) = over.take();
-        Call {
+        let call = Call {
             http,
             line,
             patience: over.patience,
@@ -192,7 +181,8 @@ impl Grpc {
             buffers: self.buffers.clone(),
             link: self.link.clone(),
             throttle: self.throttle.clone(),
-        }
+        };
+        Pending::start(self.network.thread(), call, message)
     }
 
     async fn finish(

@@ -503,7 +503,6 @@ fn member<'a>(
             definition: planned.fitted.definition,
             rules: request.rules(),
             is_maker: AtomicBool::new(false),
-            seen_missing: None,
         },
     })
 }

@@ -131,10 +131,6 @@ async fn create(mut group: Vec<Participant<'_>>) -> Result<()> {
     }
     group.retain(|(_, facts)| !facts.is_released && facts.created().is_err());
     for (member, _) in &group {
-        member
-            .target
-            .client
-            .expect_writes(member.expected().unwrap_or(0));
         let made = member.target.make_without_references().await;
         made.map_err(|error| error.of_member(member.number))?;
     }

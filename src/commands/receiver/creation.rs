@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -26,9 +25,6 @@ use crate::weaviate::{
     Collection, Incarnation, SettingDifference, automation, creatable, declining_quantization,
     definition_holds, is_name_taken, split_references,
 };
-
-/// For this long, a far server is not asked again whether a name is free. It refuses to create one that is taken.
-const FRESH: Duration = Duration::from_secs(2);
 
 /// The target collection, ready for its tenants.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -64,7 +60,7 @@ impl Target<'_> {
         }
         let mut create = creatable(&self.definition)?.create;
         split_references(&mut create, &existing);
-        self.claim_and_create(&create).await.map(drop)
+        self.claim_and_create(&create).await
     }
 
     /// Makes sure that the collection exists and is the job's own, or the one to merge into. Safe to repeat.
@@ -73,15 +69,15 @@ impl Target<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("{verb} collection `{}`", self.name),
         });
-        let (made, incarnation) = match self.find().await? {
-            Collection::Found(definition) => (self.accept(definition).await?, None),
+        let made = match self.client.collection(&self.name).await? {
+            Collection::Found(definition) => self.accept(definition).await?,
             _ if self.rules.retried_since.is_some() => {
                 let what = format!("collection `{}` no longer exists", self.name);
                 return Err(Error::new(Kind::TargetRefused, what));
             }
             Collection::Alias(_) | Collection::Missing => self.create().await?,
         };
-        self.mark(&made, incarnation).await?;
+        self.mark(&made).await?;
         replicas::keep(self.session, &self.client, &self.folder)?;
         if !self.rules.merge {
             self.folder
@@ -105,14 +101,6 @@ impl Target<'_> {
             before: counts.iter().map(|(_, count)| count).sum(),
             active: counts.into_iter().map(|(tenant, _)| tenant).collect(),
         })
-    }
-
-    async fn find(&self) -> Result<Collection> {
-        let is_fresh = self.seen_missing.is_some_and(|it| it.elapsed() < FRESH);
-        if is_fresh && self.client.is_far() && !self.rules.merge && !self.is_created()? {
-            return Ok(Collection::Missing);
-        }
-        self.client.find_target(&self.name, self.rules.merge).await
     }
 
     /// Accepts an existing collection: the one to merge into, or our own whose creation was not acknowledged.
@@ -145,11 +133,8 @@ impl Target<'_> {
     }
 
     /// Records what identifies the collection while this job writes to it.
-    async fn mark(&self, made: &Definition, known: Option<Incarnation>) -> Result<()> {
-        let now = match known {
-            Some(now) => now,
-            None => Incarnation::of(&self.client, &self.name, made).await?,
-        };
+    async fn mark(&self, made: &Definition) -> Result<()> {
+        let now = Incarnation::of(&self.client, &self.name, made).await?;
         let mut marks = self.guard.marks();
         marks.shards = now.shards;
         marks.definition = Some(made.clone());
@@ -181,25 +166,13 @@ impl Target<'_> {
         }
     }
 
-    async fn create(&self) -> Result<(Definition, Option<Incarnation>)> {
+    async fn create(&self) -> Result<Definition> {
         let creatable = creatable(&self.definition)?;
         for left_out in &creatable.left_out {
             self.session.warn(left_out);
         }
-        let stored = self.claim_and_create(&creatable.create).await?;
-        let (client, name) = (&self.client, &self.name);
-        let next_questions = async {
-            let incarnation = Incarnation::of(client, name, &stored);
-            if stored.has_tenants()? {
-                return incarnation.await;
-            }
-            let both = client.ask_ahead(incarnation, client.confirm_grpc(name, &Tenant::NONE));
-            Ok(both.await?.0)
-        };
-        match client
-            .ask_ahead(erased(self.recreate_completely()), erased(next_questions))
-            .await
-        {
+        self.claim_and_create(&creatable.create).await?;
+        match erased(self.recreate_completely()).await {
             Err(error) if session::is_refusal(&error) => {
                 // This run has just created it, so it may delete it.
                 self.client.delete(&self.name).await?;
@@ -211,7 +184,7 @@ impl Target<'_> {
 
     /// Records the name before the collection is created, so that after a lost reply an empty collection counts as
     /// ours.
-    async fn claim_and_create(&self, definition: &serde_json::Value) -> Result<Definition> {
+    async fn claim_and_create(&self, definition: &serde_json::Value) -> Result<()> {
         let is_first_attempt = !self.is_created()?;
         self.folder
             .save_obligation(&Obligation::CreatedCollection {
@@ -226,7 +199,7 @@ impl Target<'_> {
                 self.release()?;
                 Err(error.with_hint(self.rules.words.new))
             }
-            created => created.inspect(|_| self.is_maker.store(true, Ordering::Relaxed)),
+            created => created.map(|_| self.is_maker.store(true, Ordering::Relaxed)),
         }
     }
 

@@ -34,7 +34,6 @@ mod windows;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Instant;
 
 use crate::commands::live::identity::Guard;
 use crate::commands::live::tenants::inactive::InactiveTenants;
@@ -163,6 +162,4 @@ pub(super) struct Target<'a> {
     pub rules: Rules,
     /// True if this run has created the collection.
     pub is_maker: AtomicBool,
-    /// When the plan has found no collection of this name.
-    pub seen_missing: Option<Instant>,
 }

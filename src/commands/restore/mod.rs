@@ -28,7 +28,6 @@ mod verb;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Instant;
 
 use tokio::sync::OnceCell;
 
@@ -153,8 +152,6 @@ pub(super) struct ArchivePlan {
     /// The new names of all collections that are restored together.
     renames: Renames,
     there: Collection,
-    /// When that was seen.
-    looked: Instant,
     /// True if the key has shown already that it may read the objects.
     is_known_readable: bool,
     /// The part of the archive that is restored, as far as it is known without reading it.
@@ -389,7 +386,7 @@ impl<'a> RestoreOperation<'a> {
             let mut found = Vec::new();
             for (request, part) in self.requests.iter().zip(&group.parts) {
                 let look = || {
-                    let there = client.find_target(&part.name, request.merge);
+                    let there = client.collection(&part.name);
                     client.ask_ahead(there, request.check_reads(client, &part.name))
                 };
                 found.push(policy.run("find the collection", look).await?);
@@ -424,7 +421,6 @@ impl<'a> RestoreOperation<'a> {
                 name: part.name,
                 wanted: part.wanted,
                 there,
-                looked: Instant::now(),
                 is_known_readable: readable.is_some(),
             });
         }
@@ -651,8 +647,6 @@ impl Operation for RestoreOperation<'_> {
             .map(|planned| planned.name.as_str())
             .collect();
         let subject = subject_of(&names);
-        self.client
-            .expect_writes(at_work(&group).map(ArchivePlan::expected).sum());
         let verb = verb(session, group, &claimed)?;
         let job = WithAccess {
             verb: &verb,
@@ -725,8 +719,6 @@ fn verb<'a>(
                 definition: planned.fitted.definition,
                 rules,
                 is_maker: AtomicBool::new(false),
-                seen_missing: matches!(planned.there, Collection::Missing)
-                    .then_some(planned.looked),
             },
         });
     }

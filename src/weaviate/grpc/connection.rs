@@ -15,7 +15,7 @@ use crate::sync::Mutex;
 use crate::weaviate::http::connection::Connection;
 
 /// As many as a job has workers by default for a far server.
-pub(super) const MOST_CONNECTIONS: usize = 8;
+const MOST_CONNECTIONS: usize = 8;
 
 /// The target, the settings, and the current connections.
 pub(super) struct SharedConnection {

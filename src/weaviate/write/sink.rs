@@ -26,7 +26,7 @@ use crate::pipe::{Appetite, Applied, Buffers, Masked, Pace, Page, Portion, Sink,
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::api::properties::PropertyRules;
-use crate::weaviate::grpc::{Grpc, Method};
+use crate::weaviate::grpc::Method;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::mender::Mender;
 use crate::weaviate::wire::protobuf::Add;
@@ -198,9 +198,7 @@ impl CollectionSink {
         ranges: &mut Vec<Range<usize>>,
     ) -> Range<usize> {
         let (bytes, mut pace) = (request.bytes_of(range.clone()), self.pace.lock());
-        if !self.client.grpc().is_some_and(Grpc::is_fast) {
-            pace.probe_before(bytes);
-        }
+        pace.probe_before(bytes);
         let timely = range.len().div_ceil(bytes.div_ceil(pace.most()).max(1));
         let end = range.start + timely.min(self.portion().most());
         if end < range.end {

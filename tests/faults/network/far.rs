@@ -141,27 +141,25 @@ fn a_key_that_may_not_read_is_refused_before_anything_is_created() {
 }
 
 #[test]
-fn only_a_large_job_opens_its_connections_early_and_it_does_not_wait_for_them() {
-    for (objects, paddings) in [(30, 0), (20_000, 8)] {
-        let world = World::with(0);
-        world.store().fill("Wide", objects, 2, 1);
-        let grpc = format!("--transport grpc --grpc-url {}", world.sandbox.grpc_url());
-        world.run(&format!("col backup Wide {grpc}")).with(0);
-        let faults = world.sandbox.faults();
-        let stall = faults.add(Rule::new(
-            "POST",
-            "/grpc.health.v1.Health/Check",
-            When::Nth(2..=9),
-            Fault::Stall(None),
-        ));
-        world
-            .run(&format!(
-                "col restore latest --from backups --name Copy {grpc} {}",
-                far_url(&world)
-            ))
-            .with(0);
-        assert_eq!(faults.struck(stall), paddings);
-        faults.clear();
-        assert_eq!(world.store().count("Copy"), objects);
-    }
+fn a_large_job_checks_the_health_of_grpc_only_once() {
+    let world = World::with(0);
+    world.store().fill("Wide", 20_000, 2, 1);
+    let grpc = format!("--transport grpc --grpc-url {}", world.sandbox.grpc_url());
+    world.run(&format!("col backup Wide {grpc}")).with(0);
+    let faults = world.sandbox.faults();
+    let more = Rule::new(
+        "POST",
+        "/grpc.health.v1.Health/Check",
+        When::Nth(2..=9),
+        Fault::Stall(None),
+    );
+    let more = faults.add(more);
+    let far = far_url(&world);
+    world
+        .run(&format!(
+            "col restore latest --from backups --name Copy {grpc} {far}"
+        ))
+        .with(0);
+    assert_eq!(faults.struck(more), 0);
+    assert_eq!(world.store().count("Copy"), 20_000);
 }

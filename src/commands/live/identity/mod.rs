@@ -109,9 +109,6 @@ pub(crate) async fn ask(
 /// Identifies the collection without retries; for callers that are retried as a whole.
 pub(crate) async fn look(client: &Client, name: &CollectionName, marks: &Marks) -> Result<Same> {
     let here = client.address();
-    if client.is_far() && Box::pin(is_as_recorded(client, name, marks)).await? {
-        return Ok(Same::Yes(Proof::Shards));
-    }
     match client.collection(name).await? {
         Collection::Found(found) => look_at(client, name, &found, marks).await,
         Collection::Missing => Ok(Same::No(format!(
@@ -120,25 +117,6 @@ pub(crate) async fn look(client: &Client, name: &CollectionName, marks: &Marks) 
         Collection::Alias(real) => Ok(Same::No(format!(
             "`{name}` at {here} is now an alias of `{real}`"
         ))),
-    }
-}
-
-/// Asks for the definition and the shards at once. False proves nothing.
-async fn is_as_recorded(client: &Client, name: &CollectionName, marks: &Marks) -> Result<bool> {
-    let Some(left) = marks
-        .definition
-        .as_ref()
-        .filter(|_| !marks.shards.is_empty())
-    else {
-        return Ok(false);
-    };
-    let (found, now) = (client.collection(name), Incarnation::of(client, name, left));
-    match client.ask_both(found, now).await {
-        Ok((Collection::Found(found), now)) => {
-            Ok(now.shards == marks.shards && definitions_match(left, &found)?.is_empty())
-        }
-        Err(error) if error.is_unavailable() => Err(error),
-        _ => Ok(false),
     }
 }
 

@@ -4,19 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 
 use super::Client;
 use crate::error::Result;
-use crate::model::CollectionName;
-use crate::sync::erased;
-use crate::weaviate::api::calls::Collection;
 use crate::weaviate::http::connection::{IDLE, Patience};
 
 /// A server whose quickest answer takes longer than this is far away.
 pub(super) const FAR: Duration = Duration::from_millis(30);
-/// For fewer objects, wider connections are not worth their padding.
-const MANY_OBJECTS: u64 = 20_000;
 /// The most questions that the last checks of a job ask at once.
 const QUESTIONS_AT_ONCE: usize = 4;
 
@@ -53,38 +48,6 @@ impl Client {
         let before = changes();
         let (done, answer) = tokio::try_join!(work, async { Ok(question.await.ok()) })?;
         Ok((done, answer.filter(|_| changes() == before)))
-    }
-
-    /// Like [`Client::collection`], for a job that writes. That it is missing counts only from a server that is ready, so a
-    /// far one gets both questions at once, unless the job expects it.
-    pub(crate) async fn find_target(
-        &self,
-        name: &CollectionName,
-        is_expected: bool,
-    ) -> Result<Collection> {
-        if self.is_far() && !is_expected {
-            let path = format!("schema/{name}");
-            let look = self.exchange(&Method::GET, &path, None, Patience::Read);
-            match erased(self.ask_both(look, self.expect_ready())).await {
-                Ok((reply, ())) if reply.status == StatusCode::NOT_FOUND && !reply.is_foreign() => {
-                    return Ok(Collection::Missing);
-                }
-                Ok(_) => {}
-                Err(error) => return Err(self.believe(error).await),
-            }
-        }
-        self.collection(name).await
-    }
-
-    /// Prepares in the background for writing this many objects.
-    pub(crate) fn expect_writes(&self, objects: u64) {
-        if let Some(grpc) = self
-            .grpc
-            .get()
-            .filter(|_| self.is_far() && objects >= MANY_OBJECTS)
-        {
-            grpc.warm_up();
-        }
     }
 
     /// Opens connections in the background for the checks at the end. Those of the start are closed by now.
