@@ -136,6 +136,23 @@ mod tests {
     }
 
     #[test]
+    fn each_long_stage_of_a_job_prints_its_own_progress() {
+        let (lines, captured, hands) = lines(0);
+        start(&lines, Some(100_000), 0);
+        commit(&lines, 100_000);
+        for (doing, total) in [("search", None), ("compare", Some(100_000))] {
+            lines.event(&Event::Stage { doing });
+            for step in 1..=10 {
+                hands.forward(Duration::from_secs(1));
+                let objects = step * 1_000;
+                lines.event(&Event::Compared { objects, total });
+            }
+        }
+        let expected = "search\nsearch: 10,000 objects  1,000/s\ncompare\ncompare: 10%  10,000/100,000  1,000/s  about 1m 30s left\n";
+        assert!(captured.text().ends_with(expected), "{}", captured.text());
+    }
+
+    #[test]
     fn the_output_of_a_run_in_a_pipe_is_plain_lines() {
         let (lines, captured, hands) = lines(0);
         start(&lines, Some(120_000), 0);

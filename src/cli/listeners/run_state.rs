@@ -92,6 +92,8 @@ pub struct RunState {
     own_noun: Option<&'static str>,
     /// The rejected objects that were printed, in the words of the summary.
     shown_rejects: Vec<String>,
+    /// The progress of the current stage of a job, if that counts objects itself.
+    stage: Option<Box<RunState>>,
     began: Duration,
     speed: Speed,
 }
@@ -133,7 +135,7 @@ impl RunState {
                     self.deletes_collection = *deletes == true;
                 }
             }
-            Event::Stage { doing } => self.doing = Some((*doing).to_owned()),
+            Event::Stage { doing } => (self.doing, self.stage) = (Some((*doing).to_owned()), None),
             Event::Committed { tally, .. } => self.commit(*tally, now),
             // A job counts its own objects.
             Event::Compared { objects, total } if self.job.is_none() => {
@@ -141,6 +143,7 @@ impl RunState {
                 self.total = *total;
                 self.speed.record(now, self.done());
             }
+            Event::Compared { .. } => self.stage.get_or_insert_default().update(event, now),
             Event::Reject { key, reason } => {
                 self.rejects += 1;
                 if self.rejects <= SHOWN_REJECTS {
@@ -156,7 +159,7 @@ impl RunState {
             Event::Stopping => self.is_stopping = true,
             Event::Finished { summary, .. } => {
                 self.tally = summary.tally;
-                self.doing = None;
+                (self.doing, self.stage) = (None, None);
                 self.summary = Some((*summary).clone());
             }
             _ => {}
@@ -167,9 +170,14 @@ impl RunState {
     fn commit(&mut self, tally: Tally, now: Duration) {
         if tally.batches > self.tally.batches {
             self.tally = tally;
-            self.doing = None;
+            (self.doing, self.stage) = (None, None);
             self.speed.record(now, self.done());
         }
+    }
+
+    /// The numbers that belong to the heading: those of the current stage if it has any, otherwise those of the job.
+    pub(super) fn shown(&self) -> &RunState {
+        self.stage.as_deref().unwrap_or(self)
     }
 
     /// The number of finished objects: accepted or rejected.

@@ -147,10 +147,13 @@ fn read(run: &Mutex<RunState>) -> MutexGuard<'_, RunState> {
 impl Reporter for Terminal {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
-        let (lines, done) = {
+        let (lines, done, new_total) = {
             let mut run = self.run_state();
+            let before = run.shown().total;
             run.update(event, now);
-            (self.detail.tell(event, &run, now), run.done())
+            let shown = run.shown();
+            let new_total = (shown.total != before).then_some(shown.total);
+            (self.detail.tell(event, &run, now), shown.done(), new_total)
         };
         match event {
             Event::Started { total, .. } => self.begin(*total),
@@ -159,7 +162,12 @@ impl Reporter for Terminal {
                 self.begin_once(*total)
             }
             Event::Finished { .. } => self.clear(),
-            _ => {}
+            // A stage has started or stopped counting by itself.
+            _ => {
+                if let Some(total) = new_total {
+                    self.begin(total);
+                }
+            }
         }
         self.print(&lines);
         if let Some(bar) = &*self.bar() {

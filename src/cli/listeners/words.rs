@@ -180,14 +180,16 @@ pub fn load_of(run: &RunState) -> String {
 /// The progress: `34%  41,300/120,000  8,123/s  about 10s left`.
 pub fn progress_of(run: &RunState, now: Duration) -> String {
     let mut parts = Vec::new();
-    parts.extend(run.percent().map(|percent| format!("{percent}%")));
-    parts.push(match run.total {
-        Some(total) => format!("{}/{}", grouped(run.done()), grouped(total)),
-        None => counted(run.done(), "object"),
+    let shown = run.shown();
+    parts.extend(shown.percent().map(|percent| format!("{percent}%")));
+    parts.push(match shown.total {
+        Some(total) => format!("{}/{}", grouped(shown.done()), grouped(total)),
+        None => counted(shown.done(), "object"),
     });
-    parts.extend(run.rate(now).map(numbers::rate));
+    parts.extend(shown.rate(now).map(numbers::rate));
     parts.extend(
-        run.left(now)
+        shown
+            .left(now)
             .map(|left| format!("about {} left", numbers::duration(left))),
     );
     if run.is_stopping {
