@@ -8,13 +8,13 @@ mod watch;
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
-use crate::error::{IoContext, Result};
+use crate::error::{Error, IoContext, Kind, Result};
 pub(crate) use watch::Watch;
 
 /// The number of attempts to open a file that other processes create and remove at the same time.
@@ -196,7 +196,33 @@ pub fn is_unsupported(cause: &io::Error) -> bool {
 
 /// Lets the group of a file read it.
 pub fn share_with_group(file: &File) -> io::Result<()> {
-    file.set_permissions(Permissions::from_mode(0o640))
+    set_mode(file, 0o640)
+}
+
+/// Sets the mode of a file that this process has created; see [`unless_fixed`].
+pub(crate) fn set_mode(file: &File, mode: u32) -> io::Result<()> {
+    file.set_permissions(Permissions::from_mode(mode))
+        .or_else(|cause| unless_fixed(cause, &file.metadata()?, mode))
+}
+
+/// As [`set_mode`], for a file or folder that is not open.
+pub(crate) fn set_mode_at(path: &Path, mode: u32) -> io::Result<()> {
+    fs::set_permissions(path, Permissions::from_mode(mode))
+        .or_else(|cause| unless_fixed(cause, &fs::metadata(path)?, mode))
+}
+
+/// A network share may give all files one mode and refuse every change. That is no error if everybody who may read with
+/// `mode` can read already.
+fn unless_fixed(cause: io::Error, about: &fs::Metadata, mode: u32) -> io::Result<()> {
+    let readers = mode & 0o044;
+    if is_refused(&cause) && about.mode() & readers == readers {
+        return Ok(());
+    }
+    Err(cause)
+}
+
+fn is_refused(cause: &io::Error) -> bool {
+    cause.kind() == ErrorKind::PermissionDenied || is_unsupported(cause)
 }
 
 /// Creates a folder and its missing parents. Their names are durable on return. An existing folder is not changed.
@@ -239,7 +265,7 @@ fn make_folders_with(
             outcome => outcome?,
         }
         if mode != PRIVATE {
-            fs::set_permissions(folder, Permissions::from_mode(mode))?;
+            set_mode_at(folder, mode)?;
         }
         sync(folder.parent().unwrap_or(Path::new("")))?;
     }
@@ -259,9 +285,25 @@ pub fn probe(folder: &Path, check: impl FnOnce(&File) -> Result<()>) -> Result<(
     let path = folder.join(format!(".probe-{}", uuid::Uuid::new_v4().simple()));
     let doing = || format!("cannot write into `{}`", folder.display());
     let file = new_file(&path).doing(doing)?;
-    let outcome = check(&file);
+    // `rclone mount` stores a file when it is closed, and an empty one only afterwards. Either would outlive its removal.
+    let written = file.write_all_at(b"probe", 0).doing(doing);
+    let outcome = written.and_then(|()| check(&file));
+    drop(file);
     fs::remove_file(&path).doing(doing)?;
     outcome
+}
+
+/// For [`probe`]. Fails on a file system that writes each file once from start to end, as mounted object stores do.
+pub(crate) fn check_changeable(probe: &File, folder: &Path) -> Result<()> {
+    match probe.set_len(1) {
+        Err(cause) if is_refused(&cause) => {
+            let place = folder.display();
+            let message =
+                format!("the file system of `{place}` cannot change a file after it is written");
+            Err(Error::new(Kind::Failed, message).with_cause(cause))
+        }
+        outcome => outcome.doing(|| format!("cannot write into `{}`", folder.display())),
+    }
 }
 
 /// The warning for a file system that cannot make names in a folder durable.

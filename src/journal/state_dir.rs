@@ -443,7 +443,10 @@ fn oldest_first(mut jobs: Vec<Listed>) -> Vec<Listed> {
 }
 
 fn check_writable(dir: &Path) -> Result<()> {
-    disk::probe(dir, |file| lock::check(file, dir))
+    disk::probe(dir, |file| {
+        lock::check(file, dir)?;
+        disk::check_changeable(file, dir)
+    })
 }
 
 /// Fails with [`Kind::Exhausted`] if fewer than 64 MB are free on the file system of `path`.

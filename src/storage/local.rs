@@ -251,10 +251,7 @@ impl Storage for Local {
         self.check_permitted()?;
         self.make_folder("")?;
         let (root, doing) = (self.path(""), || self.cannot("write into", ""));
-        disk::probe(&root, |file| {
-            file.write_all_at(b"probe", 0).doing(doing)?;
-            file.sync_contents().doing(doing)
-        })?;
+        disk::probe(&root, |file| file.sync_contents().doing(doing))?;
         let can_sync = disk::sync_folder(&root).doing(doing)?;
         Ok((!can_sync).then(|| disk::unsynced_folder(&root)))
     }

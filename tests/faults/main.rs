@@ -6,3 +6,4 @@ mod kill;
 mod machines;
 mod network;
 mod power;
+mod shares;

@@ -1,12 +1,15 @@
-//! Notices that a folder with archives has vanished, as that of a network share does when it is not mounted.
+//! What a backup checks because its folder may be on a network share: that it is mounted, and that it takes the format.
 //!
-//! A backup would create the folder on the disk below the mount point, and the next mount would hide its archives. The
+//! Without the mount, a backup would create the folder on the disk below the mount point, and the next mount would hide its archives. The
 //! finished jobs in the state directory are the proof that the folder had archives. Without them, nothing is refused.
 
 use std::path::Path;
 
+use crate::archive::Format;
 use crate::commands::inventory::quoted;
 use crate::commands::live::lookup;
+use crate::commands::request::BackupOptions;
+use crate::disk;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::journal::StateDir;
@@ -57,6 +60,25 @@ pub(crate) fn check_destination_is_there(
 /// Makes [`check_destination_is_there`] accept this folder although it has no archives.
 pub(crate) fn start_over_at(destination: &Path) -> Result<()> {
     Local::at(destination).make_folder(RUNS)
+}
+
+/// A document is changed in place, which a mounted object store refuses. The folder must exist.
+pub(super) fn check_takes_format(request: &BackupOptions) -> Result<()> {
+    let folder = &request.destination;
+    if request.format != Format::Json
+        || request.is_append_only
+        || storage::is_remote(folder)
+        || request.delivery.is_some()
+    {
+        return Ok(());
+    }
+    let hinted = |error: Error| match error.kind() {
+        Kind::Failed => error.with_hint("pass --format jsonl, which writes each file once"),
+        _ => error,
+    };
+    disk::probe(folder, |file| {
+        disk::check_changeable(file, folder).map_err(hinted)
+    })
 }
 
 /// Other files prove nothing: a mount point may hold a placeholder, and a listing writes its cache into any folder.

@@ -325,6 +325,10 @@ impl Operation for BackupOperation<'_> {
         if let Some(warning) = check_destination(writable, self.destination_flag)? {
             session.warn(&warning);
         }
+        check_destination(
+            destination::check_takes_format(request),
+            self.destination_flag,
+        )?;
         let lease = LeaseRequest {
             session,
             storage: &self.storage,

@@ -191,7 +191,11 @@ impl Shelf {
                 Err(cause) if cause.kind() == ErrorKind::AlreadyExists => Ok(false),
                 linked => linked
                     .map(|()| true)
-                    .doing(|| format!("cannot create the link `{}`", storage.path(&key).display())),
+                    .doing(|| format!("cannot create the link `{}`", storage.path(&key).display()))
+                    .map_err(|error| match error.kind() {
+                        Kind::Failed => error.with_hint("--checkpoint needs a file system with hard links, or an object store such as s3://BUCKET/PREFIX"),
+                        _ => error,
+                    }),
             }
         });
         storage.remove(&own)?;

@@ -7,8 +7,7 @@
 //! errors. Background flushing is off: only a commit writes.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, Permissions, TryLockError};
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File, TryLockError};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;
@@ -54,7 +53,7 @@ fn make_private(dir: &Path) -> Result<()> {
     for entry in fs::read_dir(dir).doing(doing)? {
         let path = entry.doing(doing)?.path();
         let mode = if path.is_dir() { 0o700 } else { 0o600 };
-        fs::set_permissions(&path, Permissions::from_mode(mode)).doing(doing)?;
+        disk::set_mode_at(&path, mode).doing(doing)?;
     }
     Ok(())
 }

@@ -1,8 +1,7 @@
 //! The file for node_exporter's textfile collector. It is replaced as a whole and readable by everybody.
 
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::disk;
@@ -69,7 +68,7 @@ impl TextFile {
         let replace = || {
             let mut file = disk::new_temporary(&temporary)?;
             file.write_all(text.as_bytes())?;
-            file.set_permissions(Permissions::from_mode(0o644))?;
+            disk::set_mode(&file, 0o644)?;
             file.sync_contents()?;
             fs::rename(&temporary, &self.path)
         };
