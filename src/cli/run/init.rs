@@ -16,7 +16,7 @@ use crate::cli::confirm::Input;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::InitArgs;
 use crate::cli::flags::{Environment, env_file};
-use crate::commands::{Trial, check_destination_is_there, start_over_at};
+use crate::commands::{Trial, check_destination_is_there, mark_destination};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::KeyFrom;
@@ -107,7 +107,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     }
 
     if starts_over {
-        start_over_at(place)?;
+        mark_destination(place, false)?;
         run.screen.event(&Event::Warning(&format!(
             "the earlier archives in `{output}` are gone, and the backups start over; if it is a share, check that it is mounted"
         )));

@@ -57,9 +57,16 @@ pub(crate) fn check_destination_is_there(
         )))
 }
 
-/// Makes [`check_destination_is_there`] accept this folder although it has no archives.
-pub(crate) fn start_over_at(destination: &Path) -> Result<()> {
-    Local::at(destination).make_folder(RUNS)
+/// Makes [`check_destination_is_there`] accept this folder also when it has no archives.
+pub(crate) fn mark_destination(destination: &Path, is_group_readable: bool) -> Result<()> {
+    let mut folder = Local::at(destination);
+    if is_group_readable {
+        folder = folder.readable_by_group();
+    }
+    if storage::is_remote(destination) || folder.is_folder(RUNS)? {
+        return Ok(());
+    }
+    folder.make_folder(RUNS)
 }
 
 /// A document is changed in place, which a mounted object store refuses. The folder must exist.

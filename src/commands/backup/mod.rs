@@ -54,7 +54,7 @@ use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::pipe::Selection;
 use crate::storage::{Places, Storage, Writing};
 use crate::weaviate::{Client, Role};
-pub(crate) use destination::{check_destination_is_there, start_over_at};
+pub(crate) use destination::{check_destination_is_there, mark_destination};
 use discard::discard;
 pub(super) use discard::{cancel, discard_orphan};
 pub(super) use job::complete_if_killed;
