@@ -3,6 +3,7 @@
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::process::Command;
 
+use elysiactl::sandbox::Settings;
 use support::program::{Ended, World, start};
 
 /// Runs a line of the shell in the folder of the world, with its variables.
@@ -66,7 +67,12 @@ fn the_line_finds_the_programs_of_key_commands_and_hooks() {
         "api_key_command = 'own-tool'",
         "hooks.on_success = 'own-tool'",
     ] {
-        let world = World::with(3);
+        let api_key = keys.starts_with("api_key").then(|| "key".to_owned());
+        let world = World::new(Settings {
+            api_key,
+            ..Settings::default()
+        });
+        world.store().fill("Article", 3, 4, 1);
         install(&world);
         let (tool, ran) = (world.at("bin/own-tool"), world.at("ran"));
         std::fs::write(&tool, format!("#!/bin/sh\necho key | tee {ran}")).unwrap();
