@@ -56,6 +56,7 @@ pub use references::{
 pub(crate) use replicas::options::{Consistency, Replicas};
 pub(crate) use replicas::spread::Effect;
 pub(crate) use replicas::state::Evidence;
+pub(crate) use write::lookout::Lookout;
 pub use write::reasons::{Reason, reason_of};
 pub use write::request::Requirements;
 pub use write::sink::CollectionSink;

@@ -292,7 +292,7 @@ impl Member<'_> {
             true => sink,
             false => sink.beginning_with(self.expected().unwrap_or(u64::MAX)),
         };
-        let sink = target.resolving(sink, self.existing_objects(facts)?)?;
+        let sink = target.resolving(sink, self.existing_objects(facts)?, None)?;
         let now = Definitions {
             source: self.source_definition.clone(),
             target: facts.created()?.made.definition.clone(),

@@ -4,49 +4,83 @@
 //! after a crash finds its own objects: they are equal, or lack the references that a later pass writes.
 
 mod ages;
+mod decision;
 mod lookup;
 
 use std::collections::HashSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::contents::Match;
-use crate::commands::receiver::{Rules, Target, Wording};
-use crate::commands::session::notes;
+use crate::commands::receiver::{Target, Wording};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
-use crate::job::{ConflictPolicy, Conflicts, Job, Lane, Member, Receipt, TenantTally};
+use crate::job::{ConflictPolicy, Job, Lane, Member, Receipt, TenantTally};
+use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Reject, Sink};
 use crate::weaviate::CollectionSink;
-use ages::Ages;
+use decision::{Decision, Decisions, Resolver};
 pub(in crate::commands) use lookup::ExistingObjects;
-use lookup::Pair;
 
 /// The reason for an object that an interrupted job may have left. The policy forbids completing it.
 const LACKS_REFERENCES: &str =
     "it exists without some of its references, and --on-conflict does not allow adding them";
 
+/// The reason for an object that the job has seen in the target, and that is gone.
+pub(in crate::commands) const STAYS_DELETED: &str =
+    "another program has deleted it during the job, so it stays deleted";
+
+/// The line of a plan about the window that remains.
+pub(in crate::commands) const OTHER_WRITERS: (&str, &str) = (
+    "other writers",
+    "their changes are kept, except during the one request that writes the same object",
+);
+
+/// The file with the objects that a merge has seen in its target. A power failure or another machine may lack some.
+pub(in crate::commands) fn seen_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
+    Ok(folder.versions_path(member)?.with_extension("seen"))
+}
+
 /// The target of a job. Without a resolver, which a new collection does not need, it is an ordinary sink.
 pub(in crate::commands) struct ConflictSink {
     sink: CollectionSink,
-    resolver: Option<Resolver>,
+    resolver: Option<Arc<Resolver>>,
     stored: Option<Versions>,
 }
 
 impl ConflictSink {
-    /// Overwrites no object that was updated after this time, in Unix milliseconds by the server's clock.
-    pub fn sparing_updated_since(mut self, until: Option<i64>) -> Self {
-        if let Some(resolver) = &mut self.resolver {
-            resolver.updated_until = until;
-        }
-        self
-    }
-
     /// Adds the keys of the accepted objects to this file.
     pub fn listing_in(self, stored: Versions) -> Self {
         let stored = Some(stored);
         ConflictSink { stored, ..self }
+    }
+
+    /// The batch of the objects that the first look lets through.
+    fn to_send(
+        &self,
+        batch: &mut ConflictBatch,
+        decisions: Arc<Decisions>,
+    ) -> Result<<CollectionSink as Sink>::Batch> {
+        let decided = decisions.decided().into_iter();
+        let unsent = decided
+            .filter(|it| it.1 != Decision::Overwrite)
+            .map(|it| it.0);
+        let (unsent, mut sent) = (
+            Arc::new(HashSet::from_iter(unsent)),
+            self.sink.begin(&batch.lane),
+        );
+        for key in batch.keys.iter().filter(|key| unsent.contains(*key)) {
+            count(&mut batch.unsent, &key.tenant, 1);
+        }
+        for page in batch.pages.drain(..) {
+            let objects = Arc::new(Masked(page.objects, Without(unsent.clone())));
+            self.sink.append(&mut sent, &Page { objects, ..page })?;
+        }
+        sent.doubt(decisions.doubted.iter().cloned());
+        sent.watch_with(decisions.clone());
+        batch.decisions = Some(decisions);
+        Ok(sent)
     }
 }
 
@@ -57,164 +91,51 @@ pub(in crate::commands) struct ConflictBatch {
     pages: Vec<Page>,
     /// The objects to write; with a resolver, `None` until the conflicts are known.
     batch: Option<<CollectionSink as Sink>::Batch>,
-    found: BatchConflicts,
-}
-
-/// What a batch found in the target.
-#[derive(Default)]
-struct BatchConflicts {
-    conflicts: Conflicts,
-    /// Objects that are not written.
-    unsent: HashSet<Key>,
-    /// Those among them whose references are not written either.
-    left: Vec<Key>,
-    /// Those among them that an interrupted or failed write may have stored without indexing them.
-    doubted: Vec<Key>,
-    /// Those among them that are reported.
-    rejects: Vec<Reject>,
-    /// The objects that are not written, for each tenant. A batch may hold a key twice.
-    tenants: Vec<TenantTally>,
+    decisions: Option<Arc<Decisions>>,
+    /// The objects that `batch` lacks, for each tenant. A page may hold a key twice.
+    unsent: Vec<TenantTally>,
 }
 
 impl Target<'_> {
-    /// Adds the policy for existing objects to a sink.
+    /// Adds the policy for existing objects to a sink. It overwrites no object that was updated after `updated_until`, in
+    /// Unix milliseconds by the server's clock.
     pub fn resolving(
         &self,
         sink: CollectionSink,
         existing: ExistingObjects,
+        updated_until: Option<i64>,
     ) -> Result<ConflictSink> {
-        let rules = self.rules;
-        let began = notes::began(&self.folder.state()?)?;
-        let is_by_age = rules.merge && rules.on_conflict == ConflictPolicy::Newer;
-        let ages = is_by_age.then(|| Ages::open(&self.session.state, &self.name));
-        let resolver = rules.merge.then_some(Resolver {
-            ages: ages.transpose()?,
-            rules,
-            existing,
-            began,
-            updated_until: None,
-            failed_since: rules.retried_since.filter(|_| self.has_replicas()),
-        });
+        let resolver = || Resolver::new(self, existing, updated_until).map(Arc::new);
         Ok(ConflictSink {
             sink,
-            resolver,
+            resolver: self.rules.merge.then(resolver).transpose()?,
             stored: None,
         })
     }
 }
 
-/// Decides what happens to existing objects.
-struct Resolver {
-    rules: Rules,
-    existing: ExistingObjects,
-    /// With `--on-conflict newer`.
-    ages: Option<Ages>,
-    /// The start of the job in Unix milliseconds. It has not written older objects.
-    began: i64,
-    /// The start of the job whose rejects are sent again, if it may have left holes in replicas that no check sees.
-    failed_since: Option<i64>,
-    /// Objects that were updated later are kept.
-    updated_until: Option<i64>,
-}
-
-/// What happens to an existing object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Decision {
-    /// It is equal; nothing is written.
-    Leave,
-    /// It counts as written by this job; only its references are written.
-    Adopt,
-    /// It is overwritten, for which only its references must be written.
-    Complete,
-    Overwrite,
-    Keep,
-    /// It is kept and reported.
-    Reject,
-}
-
-impl Resolver {
-    async fn resolve(&self, pages: &[Page], is_repeated: bool) -> Result<BatchConflicts> {
-        let mut found = BatchConflicts::default();
-        let (pairs, new) = self.existing.pairs_and_new(pages).await?;
-        let mut written = Vec::from_iter(&new);
-        let originals = match &self.ages {
-            Some(ages) => ages.of(&Vec::from_iter(
-                pairs.iter().map(|it| (&it.key, &it.theirs)),
-            ))?,
-            None => vec![None; pairs.len()],
-        };
-        for (pair, original) in pairs.iter().zip(originals) {
-            let updated = original.unwrap_or(pair.theirs.times.updated);
-            let decision = self.decide(pair, updated, is_repeated)?;
-            let is_renewed = decision == Decision::Leave
-                && original.is_some_and(|it| it < pair.ours.times.updated);
-            if is_renewed || matches!(decision, Decision::Overwrite | Decision::Complete) {
-                written.push((&pair.key, &pair.ours));
-            }
-            let since = self.failed_since.or(is_repeated.then_some(self.began));
-            let may_be_ours = since.is_some_and(|since| pair.theirs.times.updated >= since);
-            if may_be_ours && matches!(decision, Decision::Leave | Decision::Adopt) {
-                found.doubted.push(pair.key.clone());
-            }
-            found.add(pair.key.clone(), decision);
+/// Adds the final decision about an object that counts as accepted so far.
+fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
+    let receipt = &mut applied.receipt;
+    match decision {
+        Decision::Leave | Decision::Adopt => receipt.conflicts.equal += 1,
+        Decision::Complete | Decision::Overwrite => receipt.conflicts.overwritten += 1,
+        Decision::Keep => receipt.conflicts.kept += 1,
+        Decision::Reject | Decision::Deleted => {
+            let is_deleted = decision == Decision::Deleted;
+            let reason = if is_deleted {
+                STAYS_DELETED
+            } else {
+                LACKS_REFERENCES
+            };
+            receipt.accepted = receipt.accepted.saturating_sub(1);
+            receipt.rejected += 1;
+            let reason = reason.to_owned();
+            return applied.rejects.push(Reject { key, reason });
         }
-        if let Some(ages) = &self.ages {
-            ages.record(&written)?;
-        }
-        Ok(found)
     }
-
-    /// An application has last `updated` the existing object at this time.
-    fn decide(&self, pair: &Pair, updated: i64, is_repeated: bool) -> Result<Decision> {
-        let Pair { key, ours, theirs } = pair;
-        let (found, retried_since) = (ours.compare(theirs), self.rules.retried_since);
-        let is_lacking = found == Match::LacksReferences;
-        if found == Match::Equal {
-            return Ok(Decision::Leave);
-        }
-        // The earlier job may have written a part of a list.
-        let is_retried = retried_since.is_some() && ours.equals_without_references(theirs);
-        if is_retried || is_lacking && is_repeated {
-            return Ok(Decision::Adopt);
-        }
-        let keeps = match self.rules.on_conflict {
-            // Another program has written it since.
-            _ if retried_since.is_some_and(|since| theirs.times.updated >= since) => true,
-            ConflictPolicy::Overwrite => {
-                !is_lacking && self.updated_until.is_some_and(|until| updated > until)
-            }
-            ConflictPolicy::Skip => true,
-            ConflictPolicy::Newer => ours.times.updated <= updated,
-            ConflictPolicy::Fail => {
-                return Err(refuse_conflict(&self.existing.name, self.rules.words, key));
-            }
-        };
-        Ok(match (keeps, is_lacking) {
-            (true, true) => Decision::Reject,
-            (true, false) => Decision::Keep,
-            (false, true) => Decision::Complete,
-            (false, false) => Decision::Overwrite,
-        })
-    }
-}
-
-impl BatchConflicts {
-    fn add(&mut self, key: Key, decision: Decision) {
-        match decision {
-            Decision::Leave | Decision::Adopt => self.conflicts.equal += 1,
-            Decision::Complete | Decision::Overwrite => self.conflicts.overwritten += 1,
-            Decision::Keep => self.conflicts.kept += 1,
-            Decision::Reject => self.rejects.push(Reject {
-                key: key.clone(),
-                reason: LACKS_REFERENCES.to_owned(),
-            }),
-        }
-        if matches!(decision, Decision::Leave | Decision::Keep) {
-            self.left.push(key.clone());
-        }
-        if decision != Decision::Overwrite {
-            self.unsent.insert(key);
-        }
+    if matches!(decision, Decision::Leave | Decision::Keep) {
+        applied.left.push(key);
     }
 }
 
@@ -321,7 +242,8 @@ impl Sink for ConflictSink {
             keys: Vec::new(),
             pages: Vec::new(),
             batch: self.resolver.is_none().then(|| self.sink.begin(lane)),
-            found: BatchConflicts::default(),
+            decisions: None,
+            unsent: Vec::new(),
         }
     }
 
@@ -339,38 +261,23 @@ impl Sink for ConflictSink {
     async fn apply(&self, batch: &mut ConflictBatch) -> Result<Applied> {
         if let (Some(resolver), None) = (&self.resolver, &batch.batch) {
             let is_repeated = batch.lane.intent.is_some();
-            batch.found = resolver.resolve(&batch.pages, is_repeated).await?;
-            let mut sent = self.sink.begin(&batch.lane);
-            let unsent = Arc::new(batch.found.unsent.clone());
-            let keys = batch.pages.iter().flat_map(|page| &page.keys);
-            for key in keys.filter(|key| unsent.contains(key)) {
-                count(&mut batch.found.tenants, &key.tenant, 1);
-            }
-            for page in batch.pages.drain(..) {
-                let objects = Arc::new(Masked(page.objects, Without(unsent.clone())));
-                self.sink.append(&mut sent, &Page { objects, ..page })?;
-            }
-            sent.doubt(batch.found.doubted.drain(..));
-            batch.batch = Some(sent);
+            let decisions = resolver.resolve(&batch.pages, is_repeated).await?;
+            batch.batch = Some(self.to_send(batch, Arc::new(decisions))?);
         }
         let Some(sent) = &mut batch.batch else {
             return Err(Error::new(Kind::Failed, "a batch was not prepared"));
         };
         let mut applied = self.sink.apply(sent).await?;
-        let unsent = &batch.found.tenants;
-        if self.sink.is_counting_tenants() {
-            for tally in unsent {
+        for tally in &batch.unsent {
+            if self.sink.is_counting_tenants() {
                 count(&mut applied.receipt.tenants, &tally.tenant, tally.count);
             }
+            applied.receipt.count += tally.count as u32;
+            applied.receipt.accepted += tally.count as u32;
         }
-        let unsent = unsent.iter().map(|tally| tally.count).sum::<u64>() as u32;
-        applied.receipt.count += unsent;
-        let rejected = batch.found.rejects.len() as u32;
-        applied.receipt.accepted += unsent - rejected;
-        applied.receipt.rejected += rejected;
-        applied.rejects.extend_from_slice(&batch.found.rejects);
-        applied.receipt.conflicts = batch.found.conflicts;
-        applied.left.clone_from(&batch.found.left);
+        for (key, decision) in batch.decisions.iter().flat_map(|it| it.decided()) {
+            add_decision(&mut applied, key, decision);
+        }
         if let Some(stored) = &self.stored {
             let rejected: HashSet<&Key> = applied.rejects.iter().map(|it| &it.key).collect();
             batch.keys.retain(|key| !rejected.contains(key));

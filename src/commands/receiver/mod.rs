@@ -48,7 +48,8 @@ pub(super) use batch::{Unwritten, apply_page};
 pub(super) use by_hand::put_by_hand;
 pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
 pub(super) use conflicts::{
-    ConflictSink, ExistingObjects, FoundConflicts, refuse_conflict, refuse_conflicts,
+    ConflictSink, ExistingObjects, FoundConflicts, OTHER_WRITERS, STAYS_DELETED, refuse_conflict,
+    refuse_conflicts, seen_path,
 };
 pub(super) use contents::{Content, ContentHasher};
 pub(super) use created::{Created, cancel_targets, has_only_active_tenants};

@@ -3,7 +3,7 @@
 use crate::commands::live::lookup;
 use crate::commands::receiver::Rules;
 use crate::commands::receiver::compatibility::lacking;
-use crate::commands::receiver::conflicts::{conflicts_by, fate_of_conflicts};
+use crate::commands::receiver::conflicts::{OTHER_WRITERS, conflicts_by, fate_of_conflicts};
 use crate::commands::receiver::definition::Wanted;
 use crate::commands::receiver::properties::Additions;
 use crate::count::{counted, grouped};
@@ -64,6 +64,12 @@ impl Rules {
                 "missing properties"
             };
             plan.field(field, missing.words());
+        }
+        if matches!(there, Collection::Found(_))
+            && self.merge
+            && self.on_conflict != ConflictPolicy::Overwrite
+        {
+            plan.words(OTHER_WRITERS.0, OTHER_WRITERS.1);
         }
     }
 

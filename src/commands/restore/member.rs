@@ -139,13 +139,13 @@ impl Member<'_> {
             true => sink,
             false => sink.beginning_with(facts.taken()?.expected),
         };
-        let sink = self.target.resolving(sink, self.existing_objects(facts)?)?;
         let until = OVERWRITE_UNTIL
             .of_member(self.number)
             .of(&self.target.folder.state()?)?;
-        Ok(sink
-            .sparing_updated_since(until)
-            .listing_in(self.stored_keys()?))
+        let sink = self
+            .target
+            .resolving(sink, self.existing_objects(facts)?, until)?;
+        Ok(sink.listing_in(self.stored_keys()?))
     }
 
     /// Compares archived objects with those of the target.

@@ -3,7 +3,7 @@
 use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
 use crate::commands::live::identity::replicas;
-use crate::commands::receiver::{FoundConflicts, dangling_note};
+use crate::commands::receiver::{FoundConflicts, STAYS_DELETED, dangling_note};
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
 use crate::commands::restore::precheck::selection::selection;
@@ -132,11 +132,12 @@ impl Member<'_> {
             ));
             verdict = Verdict::Different;
         }
-        // If the collection already held objects, the counts only show that it did not shrink.
+        // If the collection already held objects, the counts only show that it did not shrink. An object
+        // that an application has deleted may be among the rejected ones.
         let least = if before == 0 || self.request.replace {
             stored
         } else {
-            before.max(stored)
+            before.saturating_sub(rejected).max(stored)
         };
         if !facts.deactivated.is_empty() {
             let names: Vec<&str> = facts.deactivated.iter().map(Tenant::as_str).collect();
@@ -175,7 +176,13 @@ impl Member<'_> {
     fn reasons(&self) -> Result<Vec<String>> {
         let reasons = rejects::by_reason(&self.target.folder, Some(self.number))?;
         let mut sentences: Vec<String> = reasons.iter().map(|some| some.sentence()).collect();
-        if self.request.keeps_existing() && self.request.retry.is_none() && self.has_references()? {
+        // That command would bring deleted objects back.
+        let has_deleted = sentences.iter().any(|it| it.contains(STAYS_DELETED));
+        if !has_deleted
+            && self.request.keeps_existing()
+            && self.request.retry.is_none()
+            && self.has_references()?
+        {
             sentences.push(format!(
                 "to add missing references, run `elysiactl col restore --retry-rejects {}`",
                 self.target.folder.id()

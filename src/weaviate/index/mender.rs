@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, Tenant};
+use crate::pipe::Walk;
 use crate::sync::Mutex;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::checks::replicas::is_replica_down;
@@ -22,7 +23,7 @@ use crate::weaviate::http::connection::Patience;
 use crate::weaviate::index::doubts::Doubts;
 use crate::weaviate::index::kinds::{Index, Indexes};
 use crate::weaviate::index::outages::Sighting;
-use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points};
+use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points, Replaced};
 use crate::weaviate::read::list_page::ListedPage;
 
 /// How often an object is requested without a pause.
@@ -310,6 +311,20 @@ impl Mender {
             self.patch(&points, &index).await?;
         }
         Ok(())
+    }
+
+    /// These stored objects as they are without our nudges.
+    pub fn without_nudges(&self, objects: Arc<dyn Walk>) -> Result<Arc<dyn Walk>> {
+        if self.doubts.lock().nudged().is_empty() {
+            return Ok(objects);
+        }
+        let mut values = BTreeMap::new();
+        for mut points in Points::of(&*objects, &self.indexes().geo)? {
+            let index = self.undo(&mut points);
+            let value = index.and_then(|index| points.values.remove_entry(&index));
+            values.extend(value.map(|value| (points.key, value)));
+        }
+        Ok(Arc::new(Replaced { objects, values }))
     }
 
     fn undo(&self, points: &mut Points) -> Option<Index> {

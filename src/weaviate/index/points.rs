@@ -1,6 +1,7 @@
 //! The vectors and coordinates of objects, and their nudges.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -188,6 +189,18 @@ impl Visit for Collector<'_> {
 
     fn end(&mut self) -> Result<()> {
         Ok(())
+    }
+}
+
+/// Objects of which some have one other value.
+pub(super) struct Replaced {
+    pub objects: Arc<dyn Walk>,
+    pub values: BTreeMap<Key, (Index, Embedding)>,
+}
+
+impl Walk for Replaced {
+    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
+        self.objects.walk(&mut Replacing::new(&self.values, visit))
     }
 }
 

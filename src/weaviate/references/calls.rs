@@ -145,7 +145,7 @@ impl Client {
         }
         let outcomes = appended.iter().map(|appended| {
             Ok(match of_result(&appended.result)? {
-                Outcome::Accepted => None,
+                Outcome::Accepted | Outcome::Spared => None,
                 Outcome::Rejected(words) | Outcome::Postponed(words) => Some(clean(&words)),
             })
         });

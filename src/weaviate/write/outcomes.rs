@@ -15,6 +15,8 @@ pub(in crate::weaviate) enum Outcome {
     Rejected(String),
     /// Not stored for a transient reason. Other objects of the batch may be stored.
     Postponed(String),
+    /// Not sent, or not sent again, because an application has changed it. Whoever asked for that reports it.
+    Spared,
 }
 
 #[derive(Deserialize)]

@@ -143,11 +143,15 @@ impl CollectionSink {
         // A stack of ranges, so that finished objects stay finished if the attempt is interrupted.
         let mut ranges = batch.unsettled();
         while let Some(range) = ranges.pop() {
-            let range = self.affordable(&batch.request, range, &mut ranges);
+            let range = self.affordable(batch, range, &mut ranges);
             let limit = &self.size_limits[batch.request.language() as usize];
             let bytes = batch.request.bytes_of(range.clone());
             if range.len() > 1 && bytes > limit.load(Ordering::Relaxed) {
                 halve(range, &mut ranges);
+                continue;
+            }
+            if batch.spare(range.clone()).await? {
+                ranges = batch.unsettled();
                 continue;
             }
             let began = Instant::now();
@@ -193,16 +197,17 @@ impl CollectionSink {
     /// The start of a range, as large as a request may be. The rest is pushed back to `ranges`.
     fn affordable(
         &self,
-        request: &Request,
+        batch: &Batch,
         range: Range<usize>,
         ranges: &mut Vec<Range<usize>>,
     ) -> Range<usize> {
-        let (bytes, mut pace) = (request.bytes_of(range.clone()), self.pace.lock());
+        let watched = batch.lookout.as_ref().map_or(usize::MAX, |it| it.most());
+        let (bytes, mut pace) = (batch.request.bytes_of(range.clone()), self.pace.lock());
         if !self.client.grpc().is_some_and(Grpc::is_fast) {
             pace.probe_before(bytes);
         }
         let timely = range.len().div_ceil(bytes.div_ceil(pace.most()).max(1));
-        let end = range.start + timely.min(self.portion().most());
+        let end = range.start + timely.min(self.portion().most()).min(watched);
         if end < range.end {
             ranges.push(end..range.end);
         }
@@ -229,6 +234,9 @@ impl CollectionSink {
             if !self.is_server_working(batch).await {
                 return Err(failure);
             }
+            if batch.spare(index..index + 1).await? {
+                return Ok(false);
+            }
             match self.send(batch, index..index + 1).await {
                 Ok(()) => return Ok(false),
                 Err(error) if error.reaction() == Reaction::Suspect => {}
@@ -244,7 +252,8 @@ impl CollectionSink {
     async fn is_server_working(&self, batch: &mut Batch) -> bool {
         let taken = |outcome: &Option<Outcome>| *outcome == Some(Outcome::Accepted);
         if let Some(index) = batch.settled.iter().position(taken) {
-            return self.send(batch, index..index + 1).await.is_ok();
+            return matches!(batch.spare(index..index + 1).await, Ok(false))
+                && self.send(batch, index..index + 1).await.is_ok();
         }
         let accepted = self.accepted.load(Ordering::Relaxed);
         let before = batch.accepted_at_failure.replace(accepted);
@@ -363,6 +372,7 @@ impl CollectionSink {
     fn over_rest(&self, batch: &Batch, wanted: &BTreeSet<Key>) -> Result<Batch> {
         let mut second = Batch::new(self.request(Language::Rest), batch.lane, batch.seq);
         (second.pages, second.doubted) = (batch.pages.clone(), batch.doubted.clone());
+        second.lookout.clone_from(&batch.lookout);
         if wanted.is_empty() {
             return Ok(second);
         }

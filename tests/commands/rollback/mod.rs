@@ -5,6 +5,7 @@ mod nights;
 mod references;
 mod replace;
 mod switch;
+mod writers;
 
 use std::time::Duration;
 

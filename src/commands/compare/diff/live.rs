@@ -12,13 +12,12 @@ use serde_json::{Value, json};
 use super::end::{End, Inspected, Seen};
 use super::late::{LATE, Lacking, SLOWEST_WRITE};
 use super::merge::{Computed, Judge, Judgement};
-use super::surplus::Surplus;
+use super::surplus::{KeyWriter, Surveyed};
 use super::{DiffRequest, Everything, Wanted, compare};
 use crate::archive::{Archive, Selection};
 use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::inventory::reading::ArchivesInUse;
 use crate::commands::inventory::record;
-use crate::commands::listing::versions::Versions;
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::presence::{Obstacle, Presence};
@@ -206,20 +205,25 @@ pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Res
     Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
 }
 
-/// Compares everything, and records in `surplus` the objects that the archive lacks. Also returns the last update time of
+/// Compares everything, and records the objects of the collection in `files`. Also returns the last update time of
 /// the objects that differ.
 pub(crate) async fn find_surplus(
     session: &Session,
     part: RestoredPart<'_>,
-    surplus: Option<&Versions>,
+    files: Option<&Surveyed>,
     to_activate: Option<TenantsToActivate>,
 ) -> Result<(Comparison, i64)> {
     let judge = Replaced {
         last_update: Mutex::new(0),
-        surplus: surplus.map(|file| Mutex::new(Surplus::into_file(file))),
+        surplus: files.map(|it| Mutex::new(KeyWriter::into_file(&it.surplus))),
+        common: files.map(|it| Mutex::new(KeyWriter::into_file(&it.common))),
     };
     let found = compare_restored(session, part, &judge, to_activate).await?;
-    judge.surplus.iter().try_for_each(|it| it.lock().finish())?;
+    judge
+        .surplus
+        .iter()
+        .chain(&judge.common)
+        .try_for_each(|it| it.lock().finish())?;
     let last_update = if found.counts.unreadable == 0 {
         *judge.last_update.lock()
     } else {
@@ -230,13 +234,20 @@ pub(crate) async fn find_surplus(
 
 struct Replaced<'a> {
     last_update: Mutex<i64>,
-    surplus: Option<Mutex<Surplus<'a>>>,
+    surplus: Option<Mutex<KeyWriter<'a>>>,
+    common: Option<Mutex<KeyWriter<'a>>>,
 }
 
 impl Judge for Replaced<'_> {
     fn start(&self) {
-        if let Some(surplus) = &self.surplus {
-            surplus.lock().clear();
+        for file in self.surplus.iter().chain(&self.common) {
+            file.lock().clear();
+        }
+    }
+
+    fn meet(&self, key: &Key, times: Times) {
+        if let Some(common) = &self.common {
+            common.lock().add(key, times.updated);
         }
     }
 

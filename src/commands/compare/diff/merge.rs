@@ -35,6 +35,9 @@ pub(super) trait Judge: Sync {
         self.judge(change, key, times[1])
     }
 
+    /// Both ends have this object; `times` are those at the second one.
+    fn meet(&self, _key: &Key, _times: Times) {}
+
     /// The objects are compared from the beginning: earlier judgements are void.
     fn start(&self) {}
 
@@ -220,6 +223,9 @@ impl<'a> Merge<'a> {
     }
 
     fn compare(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
+        if let Pair::Both(_, two) = &pair {
+            self.judge.meet(&key, two.times);
+        }
         let (change, times) = match pair {
             Pair::First(one) if one.is_repeated => (Change::RepeatedInOne, [Some(one.times), None]),
             Pair::First(one) => (Change::Missing, [Some(one.times), None]),

@@ -46,6 +46,7 @@ pub(crate) use live::{
     verify_backup, verify_restore, verify_restore_activating,
 };
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
+pub(crate) use surplus::Surveyed;
 
 use end::{Scope, Seen};
 use merge::{Judge, Judgement, Merge, Progress, Side};

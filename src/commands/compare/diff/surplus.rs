@@ -1,4 +1,4 @@
-//! Records the objects that only the collection has, with their update times.
+//! Records objects of the collection that `--replace` compares, with their update times.
 
 use crate::commands::listing::versions::{Version, Versions};
 use crate::error::{Error, Result};
@@ -7,18 +7,26 @@ use crate::model::Key;
 /// The number of objects that are written together.
 const AT_ONCE: usize = 2_000;
 
+/// The objects of a collection, as a comparison with an archive has found them.
+pub(crate) struct Surveyed {
+    /// Those that the archive lacks.
+    pub surplus: Versions,
+    /// Those that the archive has, too.
+    pub common: Versions,
+}
+
 /// Takes the keys of several ranges that are compared at the same time. Each range is written apart from the others,
 /// because a reader of the file holds in memory what overlaps.
-pub(super) struct Surplus<'a> {
+pub(super) struct KeyWriter<'a> {
     file: &'a Versions,
     /// Each is sorted and never empty.
     ranges: Vec<Vec<(Key, Version)>>,
     failure: Option<Error>,
 }
 
-impl<'a> Surplus<'a> {
+impl<'a> KeyWriter<'a> {
     pub fn into_file(file: &'a Versions) -> Self {
-        Surplus {
+        KeyWriter {
             file,
             ranges: Vec::new(),
             failure: None,

@@ -1,6 +1,6 @@
 //! Finds the objects of the target that have the keys of a batch.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use crate::commands::live::handle::{Fields, Handle};
@@ -12,7 +12,7 @@ use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};
 use crate::model::{CollectionName, Definition, Key, ObjectId};
 use crate::pipe::{Budget, Page, Source};
-use crate::weaviate::CollectionSource;
+use crate::weaviate::{CollectionSource, Mender};
 
 /// The maximum size of a page of existing objects.
 const PAGE: Budget = Budget::of(2_000, 16 << 20);
@@ -24,6 +24,7 @@ const MAX_DENSITY: usize = 4;
 pub(in crate::commands) struct ExistingObjects {
     live: Handle,
     inactive: Arc<InactiveTenants>,
+    mender: Arc<Mender>,
     pub(super) name: CollectionName,
     fields: Fields,
     /// The contents of the objects that are written.
@@ -53,6 +54,7 @@ impl ExistingObjects {
         Ok(ExistingObjects {
             live: target.handle(made),
             inactive: target.inactive.clone(),
+            mender: target.indexing.mender.clone(),
             name: target.name.clone(),
             fields: Fields::of_objects(with_vectors),
             theirs: ContentHasher {
@@ -74,34 +76,60 @@ impl ExistingObjects {
 
     /// The objects of these pages that the target has, sorted by key.
     pub async fn pairs(&self, pages: &[Page]) -> Result<Vec<Pair>> {
-        self.pairs_and_new(pages).await.map(|(pairs, _)| pairs)
+        let mut ours = self.contents(pages)?;
+        let stored = self.stored(&Vec::from_iter(ours.keys().cloned())).await?;
+        let pair = |(key, theirs)| {
+            let ours = ours.remove(&key)?;
+            Some(Pair { key, ours, theirs })
+        };
+        Ok(stored.into_iter().filter_map(pair).collect())
     }
 
-    /// The same, and the objects that the target lacks.
-    pub(super) async fn pairs_and_new(
-        &self,
-        pages: &[Page],
-    ) -> Result<(Vec<Pair>, HashMap<Key, Content>)> {
-        let mut ours: HashMap<Key, Content> = HashMap::new();
+    /// The contents of the objects to write.
+    pub(super) fn contents(&self, pages: &[Page]) -> Result<BTreeMap<Key, Content>> {
+        let mut ours = BTreeMap::new();
         for page in pages {
             ours.extend(self.ours.of(&*page.objects)?);
         }
-        let mut keys: Vec<Key> = ours.keys().cloned().collect();
-        keys.sort();
-        let mut pairs = Vec::new();
+        Ok(ours)
+    }
+
+    /// The contents of the existing objects among these, which are sorted.
+    pub(super) async fn stored(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
+        let mut stored = BTreeMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             for page in self.existing(of_tenant).await? {
-                let readable = self.theirs.of(&*page.objects)?;
+                let readable = self
+                    .theirs
+                    .of(&*self.mender.without_nudges(page.objects)?)?;
                 // One that cannot be read cannot be compared, so it differs.
                 let unreadable = page.unreadable.into_iter();
                 let unreadable = unreadable.map(|reject| (reject.key, Content::default()));
-                for (key, theirs) in readable.into_iter().chain(unreadable) {
-                    pairs.extend(ours.remove(&key).map(|ours| Pair { key, ours, theirs }));
-                }
+                let all = readable.into_iter().chain(unreadable);
+                stored.extend(all.filter(|it| of_tenant.binary_search(&it.0).is_ok()));
             }
         }
-        pairs.sort_by(|one, two| one.key.cmp(&two.key));
-        Ok((pairs, ours))
+        Ok(stored)
+    }
+
+    /// The update times of the existing objects among these, which are sorted, and perhaps of others.
+    pub(super) async fn update_times(&self, keys: &[Key]) -> Result<HashMap<Key, i64>> {
+        let mut times = HashMap::new();
+        for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
+            let ids = self
+                .live
+                .source(Fields::Keys, [of_tenant[0].tenant.clone()]);
+            let most = (of_tenant.len() * MAX_DENSITY).max(PAGE.objects as usize);
+            let pages = match pages_of(&ids, of_tenant, most).await? {
+                Some(pages) => pages,
+                None => vec![ids.these(of_tenant).await?],
+            };
+            for page in pages {
+                times.extend(page.times()?.into_iter().map(|(key, it)| (key, it.updated)));
+                times.extend(page.unreadable.into_iter().map(|it| (it.key, 0)));
+            }
+        }
+        Ok(times)
     }
 
     /// The existing objects among these, which are sorted and of one tenant. The pages may hold others, too.

@@ -2,7 +2,8 @@
 //!
 //! The `survey` compares both ends before the question, and records the *surplus*: the objects that only the collection
 //! has, with their update times. The `start` of the job stores that list. The `deletion` takes only objects that are in
-//! the list and still have these times, so no clock decides, and a damaged list deletes less.
+//! the list and still have these times, so no clock decides, and a damaged list deletes less. The survey also
+//! records the objects that both ends have: the merge does not bring back those that are deleted afterwards.
 
 pub(super) mod activation;
 pub(super) mod deletion;

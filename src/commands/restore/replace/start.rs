@@ -10,6 +10,7 @@ use crate::commands::live::identity::{Marks, Same, ask};
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::record::TenantRecord;
+use crate::commands::receiver::seen_path;
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
@@ -120,16 +121,18 @@ impl<'a> Start<'a> {
         if !self.marks.need_witnesses() {
             return Ok(());
         }
-        let surplus = self.survey.surplus.as_ref();
+        let files = self.survey.files.as_ref();
         self.marks
-            .add(find_witnesses(&self.live, active, surplus).await?);
+            .add(find_witnesses(&self.live, active, files).await?);
         self.marks.add(self.survey.witnesses.clone());
         Ok(())
     }
 
     pub fn save(&self, folder: &JobFolder) -> Result<()> {
-        if let Some(surplus) = &self.survey.surplus {
-            surplus.copy_to(&surplus_path(folder, self.planned.member))?;
+        if let Some(files) = &self.survey.files {
+            let member = self.planned.member;
+            files.surplus.copy_to(&surplus_path(folder, member))?;
+            files.common.copy_to(&seen_path(folder, member)?)?;
         }
         if !self.inactive.is_empty() {
             let mut record = TenantRecord::read(folder, &self.live.name)?;

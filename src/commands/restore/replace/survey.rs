@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::archive::{Assurance, Selection};
-use crate::commands::compare::diff::{self, RestoredPart};
+use crate::commands::compare::diff::{self, RestoredPart, Surveyed};
 use crate::commands::driver::NewJob;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
@@ -15,7 +15,7 @@ use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::tenants::activation::{TenantsToActivate, WINDOW};
-use crate::commands::receiver::{Additions, Caution, check_merge};
+use crate::commands::receiver::{Additions, Caution, OTHER_WRITERS, check_merge};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::archived_tenants;
 use crate::commands::restore::replace::activation::Activation;
@@ -35,7 +35,7 @@ pub(in crate::commands::restore) struct Survey {
     /// The comparison has not seen later updates; Unix milliseconds by the server's clock.
     pub seen_until: i64,
     /// `None` in a dry run.
-    pub surplus: Option<Versions>,
+    pub files: Option<Surveyed>,
     /// What identifies the collection that was compared.
     pub shards: Vec<String>,
     /// Objects in inactive tenants that identify it.
@@ -57,6 +57,7 @@ impl Survey {
             written,
         );
         plan.number("objects to delete", self.extra);
+        plan.words(OTHER_WRITERS.0, OTHER_WRITERS.1);
     }
 }
 
@@ -65,10 +66,10 @@ impl Survey {
 pub(super) async fn find_witnesses(
     live: &Handle,
     tenants: &[Tenant],
-    surplus: Option<&Versions>,
+    files: Option<&Surveyed>,
 ) -> Result<Vec<Witness>> {
     let mut found = spread_witnesses(live, tenants).await?;
-    if let Some(surplus) = surplus
+    if let Some(Surveyed { surplus, .. }) = files
         && let Some((key, _)) = surplus.between(None, None).next().await?
         && tenants.contains(&key.tenant)
     {
@@ -145,36 +146,40 @@ impl ArchivePlan {
             others.retain(|it| !tenants.contains(&Tenant::named(&it.name)));
             selection.tenants = Some(tenants.clone());
         }
-        let surplus = (!session.is_dry_run)
-            .then(|| Versions::temporary(&session.state))
-            .transpose()?;
+        let mut files = None;
+        if !session.is_dry_run {
+            files = Some(Surveyed {
+                surplus: Versions::temporary(&session.state)?,
+                common: Versions::temporary(&session.state)?,
+            });
+        }
         let step = (!inactive.is_empty()).then_some(Step::ActivateTenants);
         permissions::check(session, &client, name.as_str(), &[step]).await?;
-        let ((counts, seen_until), witnesses) =
-            match new_job.filter(|_| step.is_some() && !session.is_dry_run) {
-                None => (
-                    self.compare_with_target(session, selection, surplus.as_ref(), None)
-                        .await?,
-                    Vec::new(),
-                ),
-                Some(new) => {
-                    let live = Handle::new(session, &client, &name, &found);
-                    let mut activation =
-                        Activation::prepare(&live, &inactive, &hot, earlier, new).await?;
-                    let compared = Box::pin(async {
-                        let (first, surplus) =
-                            (&inactive[..inactive.len().min(WINDOW)], surplus.as_ref());
-                        let others = Some(activation.start(first).await?);
-                        let seen = self
-                            .compare_with_target(session, selection, surplus, others)
-                            .await?;
-                        Ok::<_, Error>((seen, find_witnesses(&live, first, surplus).await?))
-                    })
-                    .await;
-                    activation.end().await?;
-                    compared?
-                }
-            };
+        let ((counts, seen_until), witnesses) = match new_job
+            .filter(|_| step.is_some() && !session.is_dry_run)
+        {
+            None => (
+                self.compare_with_target(session, selection, files.as_ref(), None)
+                    .await?,
+                Vec::new(),
+            ),
+            Some(new) => {
+                let live = Handle::new(session, &client, &name, &found);
+                let mut activation =
+                    Activation::prepare(&live, &inactive, &hot, earlier, new).await?;
+                let compared = Box::pin(async {
+                    let (first, files) = (&inactive[..inactive.len().min(WINDOW)], files.as_ref());
+                    let others = Some(activation.start(first).await?);
+                    let seen = self
+                        .compare_with_target(session, selection, files, others)
+                        .await?;
+                    Ok::<_, Error>((seen, find_witnesses(&live, first, files).await?))
+                })
+                .await;
+                activation.end().await?;
+                compared?
+            }
+        };
         self.name_inactive(&inactive, session.is_dry_run);
         self.add_cautions(
             &found,
@@ -185,7 +190,7 @@ impl ArchivePlan {
             missing: counts.missing,
             extra: counts.extra,
             seen_until,
-            surplus,
+            files,
             shards,
             replaced: hot
                 .iter()
@@ -205,7 +210,7 @@ impl ArchivePlan {
         &self,
         session: &Session,
         selection: Selection,
-        surplus: Option<&Versions>,
+        files: Option<&Surveyed>,
         to_activate: Option<TenantsToActivate>,
     ) -> Result<(diff::Counts, i64)> {
         let (policy, ask) = (session.context().policy, || self.client.server_time());
@@ -227,7 +232,7 @@ impl ArchivePlan {
         };
         let found = session
             .stop
-            .cuts_short(diff::find_surplus(&comparing, part, surplus, to_activate))
+            .cuts_short(diff::find_surplus(&comparing, part, files, to_activate))
             .await;
         let (found, last_update) = found.map_err(diff::of_target)?;
         Ok((found.counts, last_update.max(began.unwrap_or(0))))

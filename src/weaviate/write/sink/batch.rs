@@ -1,13 +1,15 @@
 //! A batch that is being sent: its request and the result of each object.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::error::Result;
 use crate::job::{Conflicts, LaneId, Receipt, TenantTally, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Mask, Reject, Suspicion, TimeOuts, Walk};
 use crate::sync::Mutex;
+use crate::weaviate::write::lookout::Lookout;
 use crate::weaviate::write::outcomes::Outcome;
 use crate::weaviate::write::request::Request;
 
@@ -44,6 +46,7 @@ pub struct Batch {
     pub(super) outages: Option<u64>,
     /// The number of its tenants whose replicas are flushed.
     pub(super) flushed: usize,
+    pub(super) lookout: Option<Arc<dyn Lookout>>,
 }
 
 impl Batch {
@@ -67,7 +70,28 @@ impl Batch {
             mended: 0,
             outages: None,
             flushed: 0,
+            lookout: None,
         }
+    }
+
+    /// Has `lookout` asked before each request.
+    pub(crate) fn watch_with(&mut self, lookout: Arc<dyn Lookout>) {
+        self.lookout = Some(lookout);
+    }
+
+    /// Settles the objects of a range that must no longer be written. True if there are any.
+    pub(super) async fn spare(&mut self, range: Range<usize>) -> Result<bool> {
+        let Some(lookout) = &self.lookout else {
+            return Ok(false);
+        };
+        let keys = range.map(|at| self.request.key(at).clone()).collect();
+        let spared = BTreeSet::from_iter(lookout.spared(keys).await?);
+        for (key, outcome) in self.request.keys().zip(&mut self.settled) {
+            if spared.contains(key) {
+                *outcome = Some(Outcome::Spared);
+            }
+        }
+        Ok(!spared.is_empty())
     }
 
     /// Has these objects indexed again, whether the batch holds them or not.
@@ -125,13 +149,12 @@ impl Batch {
     /// Takes the results of the second attempt. If a batch has a key twice, the last object is stored.
     pub(super) fn take_over(&mut self, second: &Batch) {
         let outcomes = second.request.keys().zip(&second.settled);
-        let accepted: BTreeSet<&Key> = outcomes
-            .filter(|(_, outcome)| **outcome == Some(Outcome::Accepted))
-            .map(|(key, _)| key)
+        let ended: BTreeMap<&Key, &Option<Outcome>> = outcomes
+            .filter(|(_, outcome)| matches!(outcome, Some(Outcome::Accepted | Outcome::Spared)))
             .collect();
         for (key, outcome) in self.request.keys().zip(&mut self.settled) {
-            if accepted.contains(key) {
-                *outcome = Some(Outcome::Accepted);
+            if let Some(ended) = ended.get(key) {
+                outcome.clone_from(ended);
             }
         }
     }

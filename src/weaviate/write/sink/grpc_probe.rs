@@ -88,6 +88,9 @@ impl CollectionSink {
         let Some(range) = alone.unsettled().pop() else {
             return Ok(GrpcTarget::Unknown);
         };
+        if batch.spare(index..index + 1).await? {
+            return Ok(GrpcTarget::Unknown);
+        }
         let sent = unless_to_blame(self.send(&mut alone, range).await)?;
         if sent.is_none() || alone.accepted().is_empty() {
             return Ok(GrpcTarget::Unknown);

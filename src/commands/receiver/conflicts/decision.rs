@@ -1,0 +1,283 @@
+//! Decides what happens to each object of a batch: once for the whole batch, and again right before each request.
+//!
+//! Before a request, only the update times are read, and the contents of objects whose time has changed. An object that the
+//! job has seen and that is gone was deleted by an application. `--on-conflict overwrite` alone writes it all the same.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use futures_util::future::BoxFuture;
+
+use super::ages::Ages;
+use super::{ExistingObjects, refuse_conflict};
+use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::receiver::contents::{Content, Match};
+use crate::commands::receiver::{Rules, Target};
+use crate::commands::session::notes;
+use crate::error::Result;
+use crate::job::ConflictPolicy;
+use crate::model::Key;
+use crate::pipe::Page;
+use crate::sync::Mutex;
+use crate::weaviate::Lookout;
+
+/// The maximum number of objects in a request once another writer has been seen.
+const CONTENDED: usize = 50;
+/// The first request of a batch needs no second look if the first one began less than this long ago.
+const FRESH: Duration = Duration::from_secs(1);
+/// The server tells its time in whole seconds.
+const CLOCK_STEP: i64 = 1_000;
+
+/// What happens to an object that exists, or that did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// It is equal; nothing is written.
+    Leave,
+    /// It counts as written by this job; only its references are written.
+    Adopt,
+    /// It is overwritten, for which only its references must be written.
+    Complete,
+    Overwrite,
+    Keep,
+    /// It is kept and reported.
+    Reject,
+    /// It stays deleted, and is reported.
+    Deleted,
+}
+
+impl Decision {
+    fn is_for_others(self) -> bool {
+        matches!(self, Decision::Keep | Decision::Reject | Decision::Deleted)
+    }
+}
+
+/// The rules of one merge.
+pub(super) struct Resolver {
+    rules: Rules,
+    existing: ExistingObjects,
+    /// With `--on-conflict newer`.
+    ages: Option<Ages>,
+    /// The start of the job in Unix milliseconds. It has not written older objects.
+    began: i64,
+    /// The start of the job whose rejects are sent again, if it may have left holes in replicas that no check sees.
+    failed_since: Option<i64>,
+    /// Objects that were updated later are kept.
+    updated_until: Option<i64>,
+    /// The objects that the job has seen in the target; `None` if it overwrites whatever applications do.
+    seen: Option<Versions>,
+    is_contended: AtomicBool,
+}
+
+/// The decisions about one batch.
+pub(super) struct Decisions {
+    resolver: Arc<Resolver>,
+    ours: BTreeMap<Key, Content>,
+    /// Objects that are not written, and that an interrupted or failed write may have stored without indexing them.
+    pub doubted: Vec<Key>,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// New objects have none.
+    decided: BTreeMap<Key, Decision>,
+    /// The update times of the objects that existed at their last look.
+    updated: HashMap<Key, i64>,
+    /// The start of the first look, until a request has relied on it.
+    first_look: Option<Instant>,
+}
+
+impl Resolver {
+    pub fn new(
+        target: &Target<'_>,
+        existing: ExistingObjects,
+        updated_until: Option<i64>,
+    ) -> Result<Self> {
+        let rules = target.rules;
+        let is_by_age = rules.on_conflict == ConflictPolicy::Newer;
+        let ages = is_by_age.then(|| Ages::open(&target.session.state, &target.name));
+        let spares = rules.on_conflict != ConflictPolicy::Overwrite
+            || rules.retried_since.or(updated_until).is_some();
+        let seen = || Versions::open(&super::seen_path(&target.folder, target.indexing.member)?);
+        Ok(Resolver {
+            ages: ages.transpose()?,
+            rules,
+            existing,
+            began: notes::began(&target.folder.state()?)?,
+            updated_until,
+            failed_since: rules.retried_since.filter(|_| target.has_replicas()),
+            seen: spares.then(seen).transpose()?,
+            is_contended: AtomicBool::new(false),
+        })
+    }
+
+    /// The first look at a batch. `is_repeated` if an earlier run may have sent it.
+    pub async fn resolve(self: &Arc<Self>, pages: &[Page], is_repeated: bool) -> Result<Decisions> {
+        let ours = self.existing.contents(pages)?;
+        let (keys, began) = (Vec::from_iter(ours.keys().cloned()), Instant::now());
+        let stored = self.existing.stored(&keys).await?;
+        let mut absent = keys;
+        absent.retain(|key| !stored.contains_key(key));
+        let mut decided = BTreeMap::new();
+        // Only an earlier run or the comparison of `--replace` can have seen them.
+        if let Some(seen) = &self.seen
+            && !absent.is_empty()
+            && (is_repeated || self.updated_until.is_some())
+        {
+            let mut seen = seen.around(&absent);
+            for key in &absent {
+                if seen.of(key)?.is_some() {
+                    self.is_contended.store(true, Ordering::Relaxed);
+                    decided.insert(key.clone(), Decision::Deleted);
+                }
+            }
+        }
+        absent.retain(|key| !decided.contains_key(key));
+        let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
+        let mut doubted = Vec::new();
+        let since = self.failed_since.or(is_repeated.then_some(self.began));
+        for ((key, theirs), original) in stored.iter().zip(self.note_existing(&stored)?) {
+            let ours = &ours[key];
+            let decision = self.decide(key, ours, theirs, original, is_repeated)?;
+            let is_renewed =
+                decision == Decision::Leave && original.is_some_and(|it| it < ours.times.updated);
+            if is_renewed || matches!(decision, Decision::Overwrite | Decision::Complete) {
+                written.push((key, ours));
+            }
+            let may_be_ours = since.is_some_and(|since| theirs.times.updated >= since);
+            if may_be_ours && matches!(decision, Decision::Leave | Decision::Adopt) {
+                doubted.push(key.clone());
+            }
+            decided.insert(key.clone(), decision);
+        }
+        if let Some(ages) = &self.ages {
+            ages.record(&written)?;
+        }
+        let updated = stored.into_iter().map(|(key, it)| (key, it.times.updated));
+        Ok(Decisions {
+            resolver: self.clone(),
+            state: Mutex::new(State {
+                decided,
+                updated: updated.collect(),
+                first_look: Some(began),
+            }),
+            ours,
+            doubted,
+        })
+    }
+
+    /// Records that these objects exist. Returns the original update time of each that an earlier merge has written.
+    fn note_existing(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<Option<i64>>> {
+        if let Some(seen) = &self.seen {
+            seen.add(stored.keys().map(|key| (key.clone(), Version::Uncertain)))?;
+        }
+        match &self.ages {
+            Some(ages) => ages.of(&Vec::from_iter(stored)),
+            None => Ok(vec![None; stored.len()]),
+        }
+    }
+
+    /// `is_repeated` if the job may have written the existing object.
+    fn decide(
+        &self,
+        key: &Key,
+        ours: &Content,
+        theirs: &Content,
+        original: Option<i64>,
+        is_repeated: bool,
+    ) -> Result<Decision> {
+        let (found, retried_since) = (ours.compare(theirs), self.rules.retried_since);
+        let is_lacking = found == Match::LacksReferences;
+        if found == Match::Equal {
+            return Ok(Decision::Leave);
+        }
+        // The earlier job may have written a part of a list.
+        let is_retried = retried_since.is_some() && ours.equals_without_references(theirs);
+        if is_retried || is_lacking && is_repeated {
+            return Ok(Decision::Adopt);
+        }
+        let updated = original.unwrap_or(theirs.times.updated);
+        let keeps = match self.rules.on_conflict {
+            // Another program has written it since.
+            _ if retried_since.is_some_and(|since| theirs.times.updated >= since) => true,
+            ConflictPolicy::Overwrite => {
+                !is_lacking && self.updated_until.is_some_and(|until| updated > until)
+            }
+            ConflictPolicy::Skip => true,
+            ConflictPolicy::Newer => ours.times.updated <= updated,
+            ConflictPolicy::Fail => {
+                return Err(refuse_conflict(&self.existing.name, self.rules.words, key));
+            }
+        };
+        if keeps && updated > self.updated_until.unwrap_or(self.began + CLOCK_STEP) {
+            self.is_contended.store(true, Ordering::Relaxed);
+        }
+        Ok(match (keeps, is_lacking) {
+            (true, true) => Decision::Reject,
+            (true, false) => Decision::Keep,
+            (false, true) => Decision::Complete,
+            (false, false) => Decision::Overwrite,
+        })
+    }
+}
+
+impl Decisions {
+    pub fn decided(&self) -> BTreeMap<Key, Decision> {
+        self.state.lock().decided.clone()
+    }
+
+    /// Decides again about these objects, which are sorted and were to be written.
+    async fn look_again(&self, keys: &[Key]) -> Result<()> {
+        let resolver = &self.resolver;
+        if resolver.seen.is_none() {
+            // A write would create a deleted tenant again if the collection allows that. A read fails instead.
+            let mut firsts = keys.to_vec();
+            firsts.dedup_by(|one, two| one.tenant == two.tenant);
+            firsts.retain(|key| key.tenant.name().is_some());
+            return resolver.existing.update_times(&firsts).await.map(drop);
+        }
+        let (now, mut changed) = (resolver.existing.update_times(keys).await?, keys.to_vec());
+        changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
+        let stored = resolver.existing.stored(&changed).await?;
+        let (originals, mut state) = (resolver.note_existing(&stored)?, self.state.lock());
+        let mut spared = Vec::new();
+        for ((key, theirs), original) in stored.iter().zip(originals) {
+            let decision = resolver.decide(key, &self.ours[key], theirs, original, true)?;
+            // An equal object may come from our own last request, whose outcome is unknown. That request is repeated.
+            spared.extend(decision.is_for_others().then(|| (key.clone(), decision)));
+            state.updated.insert(key.clone(), theirs.times.updated);
+        }
+        changed.retain(|key| !stored.contains_key(key));
+        spared.extend(changed.into_iter().map(|key| (key, Decision::Deleted)));
+        resolver
+            .is_contended
+            .fetch_or(!spared.is_empty(), Ordering::Relaxed);
+        state.decided.extend(spared);
+        Ok(())
+    }
+}
+
+impl Lookout for Decisions {
+    fn spared(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
+        Box::pin(async move {
+            keys.sort();
+            keys.dedup();
+            let first_look = self.state.lock().first_look.take();
+            if first_look.is_none_or(|began| began.elapsed() > FRESH) {
+                self.look_again(&keys).await?;
+            }
+            let state = self.state.lock();
+            keys.retain(|key| state.decided.get(key).is_some_and(|it| it.is_for_others()));
+            Ok(keys)
+        })
+    }
+
+    fn most(&self) -> usize {
+        if self.resolver.is_contended.load(Ordering::Relaxed) {
+            CONTENDED
+        } else {
+            usize::MAX
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! The question that a sink asks right before each request, if applications may write the same objects.
+//!
+//! The server has no conditional write. So the time between the answer and the end of the request remains unprotected.
+
+use futures_util::future::BoxFuture;
+
+use crate::error::Result;
+use crate::model::Key;
+
+/// Watches the objects of one batch.
+pub(crate) trait Lookout: Send + Sync {
+    /// Those of these objects that must no longer be written.
+    fn spared(&self, keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>>;
+
+    /// The maximum number of objects in the next request.
+    fn most(&self) -> usize {
+        usize::MAX
+    }
+}

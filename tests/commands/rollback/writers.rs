@@ -1,0 +1,166 @@
+//! Applications write to a collection while a restore does.
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{Fault, Rule, Store, When, sample_id};
+use serde_json::json;
+use support::program::{Moment, World};
+
+use super::{WRITE, assert_says, back_up, has_title, import};
+
+fn delete(store: &Store, at: usize) {
+    store.put("Article", "", sample_id("Article", 1, at), None);
+}
+
+fn exists(store: &Store, at: usize) -> bool {
+    store
+        .object("Article", "", sample_id("Article", 1, at))
+        .is_some()
+}
+
+/// Stores an object with the title `later` and a later time, without a request.
+fn update(store: &Store, at: usize) {
+    let model = store.dump("Article").remove(0).id;
+    let mut object = (*store.object("Article", "", model).unwrap()).clone();
+    store.advance_clock(Duration::from_mins(1));
+    object.updated += 50_000;
+    object.properties = json!({"title": "later"}).to_string().into();
+    store.put("Article", "", sample_id("Article", 1, at), Some(object));
+}
+
+/// An archive of `count` objects, of which the collection has older versions that differ. It lacks the objects 8 and 9.
+fn behind_its_archive(count: usize) -> (World, String) {
+    let world = World::with(count);
+    let (all, store) = (Vec::from_iter(0..count), world.store());
+    let before = store.snapshot();
+    import(&world, "", &all, &json!({"title": "archived"}));
+    let restore = back_up(&world, "--workers 1 --batch-size 400");
+    store.restore(&before);
+    store.advance_clock(Duration::from_secs(5));
+    delete(store, 8);
+    delete(store, 9);
+    (world, format!("{restore} --force --resume --workers 1"))
+}
+
+/// Lets the first write fail, and runs `action` before it does.
+fn during_a_failed_write(world: &World, fault: Fault, action: fn(&Store)) {
+    let store = world.store().clone();
+    world.at_request(1, WRITE, move || action(&store));
+    world
+        .sandbox
+        .faults()
+        .add(Rule::new(WRITE.0, WRITE.1, When::Nth(1..=1), fault));
+}
+
+fn bad_gateway() -> Fault {
+    Fault::Proxy {
+        status: 502,
+        body: String::new(),
+    }
+}
+
+#[test]
+fn a_batch_that_waits_spares_what_applications_do_meanwhile() {
+    for flags in ["--replace", "--merge --on-conflict newer"] {
+        for transport in ["rest", "grpc"] {
+            let (world, restore) = behind_its_archive(10);
+            during_a_failed_write(&world, bad_gateway(), |store| {
+                update(store, 0);
+                update(store, 8);
+                delete(store, 1);
+            });
+            let ended = world
+                .run(&format!("{restore} {flags} --transport {transport}"))
+                .with(3);
+            assert_says(&ended, "6 overwritten, 2 kept");
+            assert_says(&ended, "stays deleted");
+            let store = world.store();
+            assert!(
+                has_title(store, 0, "later") && has_title(store, 8, "later") && !exists(store, 1)
+            );
+            assert!((2..8).chain([9]).all(|at| has_title(store, at, "archived")));
+        }
+    }
+}
+
+#[test]
+fn skip_spares_an_object_that_is_created_while_its_batch_waits() {
+    let (world, restore) = behind_its_archive(10);
+    during_a_failed_write(&world, bad_gateway(), |store| update(store, 8));
+    world
+        .run(&format!("{restore} --merge --on-conflict skip"))
+        .with(0);
+    assert!(has_title(world.store(), 8, "later") && has_title(world.store(), 9, "archived"));
+}
+
+#[test]
+fn overwrite_keeps_its_meaning() {
+    let (world, restore) = behind_its_archive(10);
+    during_a_failed_write(&world, bad_gateway(), |store| {
+        update(store, 0);
+        delete(store, 1);
+    });
+    world.run(&format!("{restore} --merge")).with(0);
+    assert!((0..10).all(|at| has_title(world.store(), at, "archived")));
+}
+
+#[test]
+fn its_own_writes_with_unknown_outcomes_are_no_conflict() {
+    // The second request carries the nudges.
+    for lost in [1..=1, 1..=2] {
+        let world = World::with(10);
+        let (expected, restore) = (world.store().dump("Article"), back_up(&world, ""));
+        import(&world, "", &[0, 1], &json!({"title": "spoilt"}));
+        delete(world.store(), 2);
+        let rule = Rule::new(WRITE.0, WRITE.1, When::Nth(lost), Fault::ResetAfter);
+        world.sandbox.faults().add(rule);
+        let ended = world
+            .run(&format!("{restore} --replace --force --workers 1"))
+            .with(0);
+        assert_says(&ended, "2 overwritten, 0 kept");
+        assert!(world.store().dump("Article") == expected);
+        support::assert_findable(world.store(), "Article", "the replacement");
+    }
+}
+
+#[test]
+fn a_resume_brings_back_no_object_that_was_deleted_after_the_job_saw_it() {
+    for (flags, is_all_seen) in [
+        ("--replace --batch-size 4", true),
+        ("--merge --on-conflict newer", false),
+    ] {
+        let (world, restore) = behind_its_archive(30);
+        let restore = format!("{restore} {flags}");
+        world.run_killed(&restore, 1, WRITE, Moment::Before);
+        let deleted = if is_all_seen { 10..30 } else { 10..15 };
+        deleted.clone().for_each(|at| delete(world.store(), at));
+        assert_says(&world.run(&restore).with(3), "stays deleted");
+        for at in 0..30 {
+            assert_eq!(
+                has_title(world.store(), at, "archived"),
+                !deleted.contains(&at),
+                "{at}"
+            );
+        }
+    }
+}
+
+#[test]
+fn requests_are_small_once_another_writer_has_been_seen() {
+    let writes = |action| {
+        let (world, restore) = behind_its_archive(400);
+        during_a_failed_write(&world, bad_gateway(), action);
+        world
+            .run(&format!(
+                "{restore} --merge --on-conflict newer --batch-size 400"
+            ))
+            .with(0);
+        world
+            .writes()
+            .iter()
+            .filter(|it| **it == "POST /v1/batch/objects")
+            .count()
+    };
+    let (alone, contended) = (writes(|_| {}), writes(|store| update(store, 0)));
+    assert!(alone <= 4 && contended > 8, "{alone} {contended}");
+}
