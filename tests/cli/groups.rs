@@ -286,6 +286,26 @@ fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() 
     let words = "col restore out/*.json --name-suffix Copy --workers 1 --batch-size 10";
     world.run_killed(words, 10, ("POST", "/v1/batch/objects"), Moment::Before);
     let job = world.unfinished().unwrap();
+    // Up to 0.1.2, a job turned the setting off and recorded that.
+    let file = world
+        .state_dir()
+        .join(format!("jobs/{job}/obligations.json"));
+    let mut owed: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    for name in ["FirstCopy", "SecondCopy"] {
+        let mut definition = world.store().definition(name).unwrap();
+        definition["multiTenancyConfig"]["autoTenantCreation"] = false.into();
+        support::send(
+            world.sandbox.addr(),
+            "PUT",
+            &format!("/v1/schema/{name}"),
+            &definition.to_string(),
+        );
+        let flags = json!([["autoTenantCreation", true]]);
+        let pinned = json!({"kind": "pinned_flags", "url": world.sandbox.url(), "collection": name, "flags": flags});
+        owed["obligations"].as_array_mut().unwrap().push(pinned);
+    }
+    std::fs::write(file, owed.to_string()).unwrap();
     world.run("col rm SecondCopy --force").with(0);
     create("SecondCopy", false);
     world.run(&format!("jobs cancel {job}")).with(8);

@@ -43,6 +43,10 @@ pub(super) fn limit_of(state: &State) -> Result<Option<Duration>> {
 }
 
 impl BackupOptions {
+    fn stays_in_use(&self) -> bool {
+        !matches!(self.block_writes, Some(BlockedUntil::Cleared))
+    }
+
     fn block_limit(&self) -> Option<Duration> {
         match self.block_writes {
             Some(BlockedUntil::Read(limit)) => limit,
@@ -75,6 +79,7 @@ impl Backup<'_> {
             client: &self.client,
             folder: &self.folder,
             name: &self.request.collection,
+            stays_in_use: self.request.stays_in_use(),
         }
     }
 
@@ -133,7 +138,7 @@ impl Backup<'_> {
         let earlier = UNBLOCKED.of(&self.folder.state()?)?;
         Ok(ready.chain(lost).chain(earlier.as_deref()).next().map(|shard| {
             format!(
-                "the archive is not an exact point in time: shard `{shard}` of `{}` may have accepted writes while it was read, for example because the server was restarted",
+                "the archive is not an exact point in time: shard `{shard}` of `{}` may have accepted writes while it was read, for example because the server was restarted or the tenant is new",
                 self.request.collection
             )
         }))
@@ -161,6 +166,7 @@ pub(super) async fn is_still_blocked(
         client,
         folder,
         name: &request.collection,
+        stays_in_use: request.stays_in_use(),
     };
     let policy = session.context().policy;
     let ready = policy.run("check the shards", || block.ready()).await?;

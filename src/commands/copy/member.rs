@@ -30,7 +30,7 @@ use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
-    Client, Collection, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus,
+    Client, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus,
     dropped_vectors, version_numbers, with_names, with_properties,
 };
 
@@ -270,12 +270,6 @@ impl Member<'_> {
         facts: &MemberFacts,
     ) -> Result<(RecordedObjects, ConflictSink)> {
         let target = &self.target;
-        if self.request.merge
-            && let Collection::Found(found) = target.client.collection(&target.name).await?
-        {
-            // An earlier run may already have restored the flags.
-            target.pin_automation(&found).await?;
-        }
         target.confirm_grpc().await?;
         let source = self.source(&self.copied(facts)?, self.seen.fields);
         let is_own = |lane: &Lane| lane.member == self.number;

@@ -22,7 +22,7 @@ use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
 use crate::sync::erased;
 use crate::weaviate::{
-    Collection, Incarnation, SettingDifference, automation, creatable, declining_quantization,
+    Collection, Incarnation, SettingDifference, creatable_as_it_is, declining_quantization,
     definition_holds, is_name_taken, split_references,
 };
 
@@ -61,7 +61,7 @@ impl Target<'_> {
                 existing.insert(target.clone());
             }
         }
-        let mut create = creatable(&self.definition)?.create;
+        let mut create = creatable_as_it_is(&self.definition)?.create;
         split_references(&mut create, &existing);
         self.claim_and_create(&create).await.map(drop)
     }
@@ -97,7 +97,6 @@ impl Target<'_> {
             // An earlier job may have left them active.
             counts.retain(|it| !self.rules.activates_tenants || !self.inactive.has(&it.0));
             lookup::warn_of_slow_counts(self.session, &self.client);
-            self.pin_automation(&made).await?;
         }
         Ok(Made {
             definition: made,
@@ -181,7 +180,7 @@ impl Target<'_> {
     }
 
     async fn create(&self) -> Result<(Definition, Option<Incarnation>)> {
-        let creatable = creatable(&self.definition)?;
+        let creatable = creatable_as_it_is(&self.definition)?;
         for left_out in &creatable.left_out {
             self.session.warn(left_out);
         }
@@ -218,7 +217,6 @@ impl Target<'_> {
                 name: self.name.to_string(),
                 shards: Vec::new(),
             })?;
-        self.owe_automation(&automation(&self.definition)?)?;
         match self.client.create(definition).await {
             Err(error) if is_first_attempt && is_name_taken(&error) => {
                 // Somebody else was quicker. A later run must not take their collection for ours.
@@ -267,7 +265,7 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Discharges the obligations of a missing collection; restores the automation flags of a collection that was
+    /// Discharges the obligations of a missing collection; undoes the temporary changes in a collection that was
     /// merged into.
     pub async fn disclaim(&self) -> Result<()> {
         let policy = self.session.context().policy;
@@ -312,7 +310,7 @@ impl Target<'_> {
             return Err(made);
         };
         self.client.delete(&self.name).await?;
-        self.client.create(&creatable(&declining)?.create).await.map_err(|error| match session::is_refusal(&error) {
+        self.client.create(&creatable_as_it_is(&declining)?.create).await.map_err(|error| match session::is_refusal(&error) {
             true => error.with_hint(format!("the server quantizes vectors by default, and {} does not; pass --force-schema to accept this", self.rules.words.origin)),
             false => error,
         })?;
@@ -335,7 +333,7 @@ impl Target<'_> {
                 self.client.add_property(&self.name, property).await?;
             }
         }
-        if let Some(update) = creatable(asked)?.then_update {
+        if let Some(update) = creatable_as_it_is(asked)?.then_update {
             self.client.update(&self.name, &update).await?;
         }
         let Collection::Found(made) = self.client.collection(&self.name).await? else {

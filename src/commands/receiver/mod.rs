@@ -1,5 +1,5 @@
 //! Prepares the target collection of a job: creates it or checks the one to merge into, and creates its tenants. After
-//! the data is written, sets tenant states, automation flags and aliases.
+//! the data is written, sets tenant states and aliases.
 //!
 //! This module does not know where definition, tenants and aliases come from. It changes only collections that are
 //! identified as the job's, and records temporary changes before it makes them.

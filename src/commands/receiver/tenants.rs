@@ -1,4 +1,4 @@
-//! Tenants, automation flags and aliases of the target collection.
+//! Tenants and aliases of the target collection.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,11 +9,9 @@ use crate::commands::receiver::{Made, Target};
 use crate::commands::session;
 use crate::count::some_of;
 use crate::error::{Error, Result};
-use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{
-    Capability, Collection, Incarnation, TenantState, TenantStatus, automation, version_numbers,
-    with_automation,
+    Capability, Collection, Incarnation, TenantState, TenantStatus, version_numbers,
 };
 
 /// True if servers of this version have aliases.
@@ -52,30 +50,6 @@ impl Aliases {
 }
 
 impl Target<'_> {
-    /// Switches the automation flags off, so that a typo creates or activates no tenants while data is written. The
-    /// flags are restored at the end.
-    pub async fn pin_automation(&self, found: &Definition) -> Result<()> {
-        let on = automation(found)?;
-        if on.is_empty() {
-            return Ok(());
-        }
-        self.owe_automation(&on)?;
-        let off: Vec<(String, bool)> = on.into_iter().map(|flag| (flag, false)).collect();
-        let body = with_automation(found, &off)?;
-        self.client.update(&self.name, &body).await
-    }
-
-    pub(super) fn owe_automation(&self, on: &[String]) -> Result<()> {
-        if on.is_empty() {
-            return Ok(());
-        }
-        self.folder.save_obligation(&Obligation::PinnedFlags {
-            url: self.client.address().to_owned(),
-            collection: self.name.to_string(),
-            flags: on.iter().map(|flag| (flag.clone(), true)).collect(),
-        })
-    }
-
     /// Creates the tenants before the data is written. If many end inactive, these are created and activated when they
     /// are needed.
     pub async fn prepare_tenants(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
@@ -116,7 +90,8 @@ impl Target<'_> {
         Ok(error)
     }
 
-    /// Sets tenant states, automation flags and aliases after the data is written.
+    /// Sets tenant states and aliases after the data is written, and the automation flags that a job of an earlier release
+    /// has turned off.
     pub async fn settle(
         &self,
         made: &Made,

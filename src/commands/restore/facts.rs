@@ -33,7 +33,7 @@ pub(super) enum Stage {
     Count,
     /// Compare the collection with the archive.
     Verify,
-    /// Set tenant states and automation flags, and create aliases.
+    /// Set tenant states, and create aliases.
     Settle,
     /// Hand the collection over to the user: a restart must not delete it any more.
     Release,

@@ -34,7 +34,7 @@ use crate::job::{Job, Lane};
 use crate::model::{Renames, Tenant};
 use crate::sync::erased;
 use crate::weaviate::{
-    Collection, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus, with_names,
+    CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus, with_names,
 };
 
 /// One collection of a restore.
@@ -97,13 +97,6 @@ impl Member<'_> {
 
     /// The part of the archive that is restored.
     pub async fn source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
-        if self.request.merge
-            && let Collection::Found(found) =
-                self.target.client.collection(&self.target.name).await?
-        {
-            // An earlier run may already have restored the flags.
-            self.target.pin_automation(&found).await?;
-        }
         let source = match self.is_without_objects() {
             true => self.archive.source().without_objects(),
             false => self.archive.source(),
@@ -279,7 +272,7 @@ impl Member<'_> {
         compared.map_err(diff::of_target)
     }
 
-    /// Sets tenant states, automation flags and aliases after the data is written. With `is_needed_later`, the tenants stay
+    /// Sets tenant states and aliases after the data is written. With `is_needed_later`, the tenants stay
     /// active until a later run calls this again.
     pub async fn settle(&self, facts: &mut MemberFacts, is_needed_later: bool) -> Result<()> {
         let (target, mut tenants) = (&self.target, self.tenants(facts)?);

@@ -36,8 +36,22 @@ pub struct Creatable {
     pub left_out: Vec<String>,
 }
 
-/// Converts a definition that was read to one that can be created.
+/// Converts a definition that was read to one that can be created, with the automatic creation and activation of tenants
+/// turned off.
 pub fn creatable(definition: &Definition) -> Result<Creatable> {
+    convert(definition, pin_automation)
+}
+
+/// Like [`creatable`], with the final settings. Any later update of the definition would train PQ and SQ for good.
+pub(crate) fn creatable_as_it_is(definition: &Definition) -> Result<Creatable> {
+    convert(definition, |_| {})
+}
+
+/// `with_tenants` changes a class that has tenants.
+fn convert(
+    definition: &Definition,
+    with_tenants: fn(&mut Map<String, Value>),
+) -> Result<Creatable> {
     let mut value = definition.value()?;
     let mut left_out = Vec::new();
     remove_derived(&mut value);
@@ -58,7 +72,7 @@ pub fn creatable(definition: &Definition) -> Result<Creatable> {
     {
         // The server returns zeros here, and refuses them: "cannot have both shardingConfig and multiTenancyConfig".
         class.remove("shardingConfig");
-        pin_automation(class);
+        with_tenants(class);
     }
     if let Some(replication) = class
         .get_mut("replicationConfig")
@@ -75,8 +89,6 @@ pub fn creatable(definition: &Definition) -> Result<Creatable> {
     })
 }
 
-/// Disables the automatic creation and activation of tenants while data is loaded, so that a wrong name creates no
-/// tenant. The flags are restored at the end.
 fn pin_automation(class: &mut Map<String, Value>) {
     if let Some(config) = class
         .get_mut("multiTenancyConfig")

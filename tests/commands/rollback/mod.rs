@@ -4,6 +4,7 @@ mod inactive;
 mod nights;
 mod references;
 mod replace;
+mod settings;
 mod switch;
 mod writers;
 

@@ -282,7 +282,7 @@ async fn backups_and_restores_select_tenants_by_name_and_pattern() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn auto_tenant_creation_is_off_during_a_merge_and_on_again_afterwards() {
+async fn auto_tenant_creation_stays_on_during_a_merge() {
     let sandbox = with_tenants(6).await;
     let folder = tempfile::tempdir().unwrap();
     let mut session = session(&folder.path().join("state"));
@@ -311,7 +311,7 @@ async fn auto_tenant_creation_is_off_during_a_merge_and_on_again_afterwards() {
         restore(&session, &back).await.unwrap_err().kind(),
         Kind::Exhausted
     );
-    assert_eq!(flag(), false);
+    assert_eq!(flag(), true);
     sandbox.faults().clear();
     let outcome = restore(&session, &back).await.unwrap();
     assert_eq!(outcome.exit_code, 0, "{outcome:?}");

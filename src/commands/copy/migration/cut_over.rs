@@ -412,6 +412,7 @@ impl Member<'_> {
             client: &self.source,
             folder: &self.target.folder,
             name: &self.request.collection,
+            stays_in_use: false,
         }
     }
 

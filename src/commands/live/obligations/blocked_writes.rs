@@ -14,7 +14,9 @@ use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
-use crate::weaviate::{Client, Collection, ShardState, ShardStatus, automation, with_automation};
+use crate::weaviate::{
+    Client, Collection, Indexes, ShardState, ShardStatus, automation, with_automation,
+};
 
 /// In the job's state: the properties of each collection when its writes were blocked, as JSON.
 const PROPERTIES: Note<String> = Note::named("properties at block");
@@ -31,6 +33,9 @@ pub(crate) struct WriteBlock<'a> {
     pub client: &'a Client,
     pub folder: &'a JobFolder,
     pub name: &'a CollectionName,
+    /// True if applications keep using the collection afterwards. An update of its settings would train PQ and SQ for good, so
+    /// a collection with such a quantizer keeps them. The caller then finds a new or activated tenant among the ready shards.
+    pub stays_in_use: bool,
 }
 
 impl WriteBlock<'_> {
@@ -57,7 +62,9 @@ impl WriteBlock<'_> {
     /// True if it has changed something.
     async fn block_all(&self) -> Result<bool> {
         let mut on = match self.client.collection(self.name).await? {
-            Collection::Found(found) => Some((automation(&found)?, found)),
+            Collection::Found(found) if !(self.stays_in_use && needs_training(&found)?) => {
+                Some((automation(&found)?, found))
+            }
             _ => None,
         };
         for round in 0..ROUNDS {
@@ -171,6 +178,13 @@ impl WriteBlock<'_> {
         }
         mark(self.folder, true)
     }
+}
+
+fn needs_training(definition: &Definition) -> Result<bool> {
+    Ok(Indexes::of(definition)?
+        .vectors
+        .iter()
+        .any(|it| it.needs_training))
 }
 
 /// The changes that may stay must be undone after all.

@@ -1,0 +1,96 @@
+//! No job changes the settings of a collection that is in use, or trains its quantizer by the way.
+
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
+use serde_json::json;
+use support::program::{Moment, World};
+
+use super::{WRITE, assert_says, back_up, import};
+
+const UPDATE: &str = "PUT /v1/schema/Article";
+
+/// `Article` with the tenants `a` and `b`, which are created and activated automatically.
+fn automatic(has_quantizer: bool) -> World {
+    let (world, mut definition) = (
+        World::new(Settings::default()),
+        sample_definition("Article"),
+    );
+    definition["multiTenancyConfig"] =
+        json!({"enabled": true, "autoTenantCreation": true, "autoTenantActivation": true});
+    definition["vectorIndexConfig"] = json!({"sq": {"enabled": has_quantizer}});
+    world.store().create(&definition).unwrap();
+    for tenant in ["a", "b"] {
+        world.store().add_tenant("Article", tenant, Activity::Hot);
+    }
+    world.store().fill("Article", 20, 4, 1);
+    world
+}
+
+#[test]
+fn a_backup_a_merge_and_a_replace_update_no_schema() {
+    let world = automatic(true);
+    let restore = back_up(&world, "--block-writes");
+    for words in [
+        format!("{restore} --replace --tenant a"),
+        format!("{restore} --merge --tenant a"),
+    ] {
+        import(&world, "a", &[0], &json!({"title": "spoilt"}));
+        world.run(&format!("{words} --force")).with(0);
+    }
+    assert!(!world.writes().iter().any(|it| it == UPDATE));
+    assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
+}
+
+#[test]
+fn a_tenant_that_is_created_during_a_block_is_reported() {
+    let world = automatic(true);
+    let store = world.store().clone();
+    let sign_up = move || store.add_tenant("Article", "new", Activity::Hot);
+    let (once, store) = (std::sync::Mutex::new(Some(sign_up)), world.store().clone());
+    world.sandbox.on_request(move |request| {
+        if request.path.starts_with("/v1/objects")
+            && store.read_only_shards("Article").len() == 2
+            && let Some(sign_up) = once.lock().unwrap().take()
+        {
+            sign_up();
+        }
+    });
+    let ended = world
+        .run("col backup Article -o out --block-writes")
+        .with(3);
+    assert_says(&ended, "shard `new` of `Article` may have accepted writes");
+}
+
+#[test]
+fn a_new_collection_has_its_final_settings_from_the_start() {
+    let world = automatic(false);
+    let restore = back_up(&world, "") + " --resume";
+    world.run("col rm Article --force").with(0);
+    world.run_killed(&restore, 1, WRITE, Moment::Before);
+    let settings = &world.store().definition("Article").unwrap()["multiTenancyConfig"];
+    assert!(settings["autoTenantCreation"] == true && settings["autoTenantActivation"] == true);
+    world.run(&restore).with(0);
+    assert!(!world.writes().iter().any(|it| it == UPDATE));
+}
+
+#[test]
+fn a_tenant_that_is_deleted_while_its_batch_waits_is_not_created_again() {
+    for flags in ["--replace", "--merge"] {
+        let world = automatic(false);
+        let restore = back_up(&world, "");
+        import(&world, "a", &[0], &json!({"title": "spoilt"}));
+        let (store, refusal) = (world.store().clone(), Fault::ResetBefore);
+        world.at_request(1, WRITE, move || store.remove_tenant("Article", "a"));
+        world
+            .sandbox
+            .faults()
+            .add(Rule::new(WRITE.0, WRITE.1, When::Nth(1..=1), refusal));
+        let ended = world
+            .run(&format!("{restore} {flags} --force --workers 1"))
+            .with(7);
+        assert_says(&ended, "it was deleted meanwhile");
+        assert_eq!(
+            Vec::from_iter(world.store().tenants("Article").into_keys()),
+            ["b"]
+        );
+    }
+}
