@@ -4,6 +4,7 @@
 //! after a crash finds its own objects: they are equal, or lack the references that a later pass writes.
 
 mod ages;
+mod between_passes;
 mod decision;
 mod lookup;
 

@@ -49,6 +49,15 @@ impl Content {
         }
     }
 
+    pub fn has_references(&self) -> bool {
+        !self.references.is_empty()
+    }
+
+    /// True if an existing object has these contents, and no list of references that differs. It may lack lists.
+    pub fn includes(&self, existing: &Content) -> bool {
+        self.hash == existing.hash && existing.references.is_subset(&self.references)
+    }
+
     /// A short hash of everything except references and computed vectors, which is never the smallest or the largest number.
     pub fn fingerprint(&self) -> i64 {
         short(&self.hash)

@@ -143,6 +143,10 @@ impl Member<'_> {
 
     /// Compares archived objects with those of the target.
     pub fn existing_objects(&self, facts: &MemberFacts) -> Result<ExistingObjects> {
+        self.compared_objects(facts, self.request.moves_vectors(&self.archive))
+    }
+
+    fn compared_objects(&self, facts: &MemberFacts, with_vectors: bool) -> Result<ExistingObjects> {
         let (target, made) = (&self.target, &facts.made()?.definition);
         let selection = &facts.taken()?.selection;
         // The objects in the archive refer to the old names.
@@ -153,7 +157,6 @@ impl Member<'_> {
             hidden_vectors: selection.left_out.clone(),
             ..ContentHasher::without(shape, left_out.collect())
         };
-        let with_vectors = self.request.moves_vectors(&self.archive);
         ExistingObjects::of(target, made, ours, with_vectors)
     }
 
@@ -193,6 +196,12 @@ impl Member<'_> {
         };
         if self.request.retry.is_some() {
             return Ok((source, sink.keeping_others()));
+        }
+        // Otherwise an object may differ from the archived one although nobody has written it.
+        let is_stored_as_archived =
+            self.archive.is_ours() && !self.request.force_schema && self.request.reshape.is_empty();
+        if self.request.merge && is_stored_as_archived {
+            return Ok((source, self.compared_objects(facts, false)?.watching(sink)));
         }
         // An object that existed before or comes twice in the archive may already have references.
         let may_have_some = self.request.merge || taken.repeated > 0;

@@ -1,9 +1,12 @@
 //! A batch of objects whose references are being written, and the state of each object.
 
+use std::sync::Arc;
+
 use crate::job::{Conflicts, LaneId, Receipt, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Reject, Suspicion};
 use crate::weaviate::references::links::Links;
+use crate::weaviate::write::lookout::Lookout;
 
 /// The maximum number of attempts to write the references of an object that differ when they are read back.
 const WRITES: u32 = 3;
@@ -101,6 +104,7 @@ pub struct ReferenceBatch {
     pub(super) objects: Vec<Object>,
     /// The total number of objects written by all lanes when an object of this batch last failed.
     pub(super) written_at_failure: Option<u64>,
+    pub(super) lookout: Option<Arc<dyn Lookout>>,
 }
 
 impl ReferenceBatch {
@@ -114,6 +118,7 @@ impl ReferenceBatch {
             is_looked_at: false,
             objects: Vec::new(),
             written_at_failure: None,
+            lookout: None,
         }
     }
 

@@ -26,12 +26,19 @@ use crate::weaviate::index::mender::Mender;
 use crate::weaviate::references::batch::{Computation, Object, ReferenceBatch, State};
 use crate::weaviate::references::calls::Answer;
 use crate::weaviate::references::links::{Gatherer, Links, ReferenceProperties};
+use crate::weaviate::write::lookout::Lookout;
 
 /// The reason for an object that no longer exists.
 pub(super) const DELETED: &str = "it was deleted before its references were written";
 
 /// The reason for an object whose references another program has written.
 pub(super) const CHANGED: &str = "its references were changed in the meantime and are kept";
+
+/// The reason for an object that another program has written between the passes.
+const REWRITTEN: &str = "another program has changed it, so its references were not written";
+
+/// Makes the lookout for the objects of a page.
+type Watch = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
 
 /// The maximum number of references in one call that appends.
 const MAX_APPENDED: usize = 3_000;
@@ -56,6 +63,7 @@ pub struct ReferenceSink {
     portion: Mutex<Portion>,
     /// The number of objects whose references were written so far.
     written: AtomicU64,
+    watch: Option<Watch>,
 }
 
 impl ReferenceSink {
@@ -82,6 +90,7 @@ impl ReferenceSink {
             keeps_others: false,
             portion: Mutex::default(),
             written: AtomicU64::new(0),
+            watch: None,
         })
     }
 
@@ -113,6 +122,12 @@ impl ReferenceSink {
             keeps_others: true,
             ..self
         }
+    }
+
+    /// For objects that applications may write. Right before their lists are replaced, a lookout is asked.
+    pub(crate) fn watching(self, watch: Watch) -> Self {
+        let watch = Some(watch);
+        ReferenceSink { watch, ..self }
     }
 
     /// Has the objects of writes in doubt indexed again. Computing a centroid again does that by itself.
@@ -250,9 +265,12 @@ impl ReferenceSink {
     async fn replace_all(&self, batch: &mut ReferenceBatch) -> Result<()> {
         let mut at_once = 1;
         loop {
+            if spare(batch, at_once).await? {
+                continue;
+            }
             let mut keys = HashSet::new();
             let all = batch.objects.iter_mut().enumerate();
-            let open = all.filter(|(_, it)| !matches!(it.state, State::Unproven | State::Settled));
+            let open = all.filter(|(_, it)| is_unsent(it));
             // Of an object that comes twice, the later lists must be written last.
             let chosen = open
                 .take(at_once)
@@ -370,6 +388,14 @@ impl ReferenceSink {
         let other =
             others.find_map(|(_, other)| Some((&other.links.key, other.links.lists.first()?)));
         if let Some((key, list)) = other {
+            if let Some(lookout) = &batch.lookout
+                && !lookout
+                    .spared(vec![key.clone()])
+                    .await
+                    .is_ok_and(|it| it.is_empty())
+            {
+                return false;
+            }
             let replaced = self.client.replace_references(&self.name, key, list);
             return replaced.await.is_ok();
         }
@@ -377,6 +403,26 @@ impl ReferenceSink {
         let before = batch.written_at_failure.replace(written);
         before.is_some_and(|before| written > before)
     }
+}
+
+fn is_unsent(object: &Object) -> bool {
+    !matches!(object.state, State::Unproven | State::Settled)
+}
+
+/// Gives up those of the next objects that must no longer be written. True if there are any.
+async fn spare(batch: &mut ReferenceBatch, count: usize) -> Result<bool> {
+    let Some(lookout) = &batch.lookout else {
+        return Ok(false);
+    };
+    let next = batch.objects.iter().filter(|it| is_unsent(it)).take(count);
+    let keys = next.map(|it| it.links.key.clone()).collect();
+    let spared = lookout.spared(keys).await?;
+    for object in &mut batch.objects {
+        if spared.contains(&object.links.key) {
+            object.give_up(REWRITTEN);
+        }
+    }
+    Ok(!spared.is_empty())
 }
 
 /// True if the whole request was refused and nothing was changed, for a reason that may lie in one object.
@@ -405,6 +451,7 @@ impl Sink for ReferenceSink {
             .found
             .into_iter()
             .for_each(|links| batch.add(links));
+        batch.lookout = self.watch.as_ref().map(|watch| watch(page)).transpose()?;
         batch.keys.extend_from_slice(&page.keys);
         batch.unreadable += page.unreadable.len();
         Ok(Appetite::Full)

@@ -3,7 +3,7 @@
 //! Before a request, only the update times are read, and the contents of objects whose time has changed. An object that the
 //! job has seen and that is gone was deleted by an application. `--on-conflict overwrite` alone writes it all the same.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -74,6 +74,8 @@ pub(super) struct Resolver {
 pub(super) struct Decisions {
     resolver: Arc<Resolver>,
     ours: BTreeMap<Key, Content>,
+    /// True if an earlier run may have sent the batch.
+    is_repeated: bool,
     /// Objects that are not written, and that an interrupted or failed write may have stored without indexing them.
     pub doubted: Vec<Key>,
     state: Mutex<State>,
@@ -84,6 +86,8 @@ struct State {
     decided: BTreeMap<Key, Decision>,
     /// The update times of the objects that existed at their last look.
     updated: HashMap<Key, i64>,
+    /// The objects that a request may have written.
+    sent: HashSet<Key>,
     /// The start of the first look, until a request has relied on it.
     first_look: Option<Instant>,
 }
@@ -160,9 +164,11 @@ impl Resolver {
             state: Mutex::new(State {
                 decided,
                 updated: updated.collect(),
+                sent: HashSet::new(),
                 first_look: Some(began),
             }),
             ours,
+            is_repeated,
             doubted,
         })
     }
@@ -213,7 +219,12 @@ impl Resolver {
         if keeps && updated > self.updated_until.unwrap_or(self.began + CLOCK_STEP) {
             self.is_contended.store(true, Ordering::Relaxed);
         }
-        Ok(match (keeps, is_lacking) {
+        // An application may have changed it after the job had written it without its references.
+        let may_be_stripped = is_repeated
+            && updated >= self.began
+            && ours.has_references()
+            && !theirs.has_references();
+        Ok(match (keeps, is_lacking || keeps && may_be_stripped) {
             (true, true) => Decision::Reject,
             (true, false) => Decision::Keep,
             (false, true) => Decision::Complete,
@@ -243,7 +254,8 @@ impl Decisions {
         let (originals, mut state) = (resolver.note_existing(&stored)?, self.state.lock());
         let mut spared = Vec::new();
         for ((key, theirs), original) in stored.iter().zip(originals) {
-            let decision = resolver.decide(key, &self.ours[key], theirs, original, true)?;
+            let is_sent = self.is_repeated || state.sent.contains(key);
+            let decision = resolver.decide(key, &self.ours[key], theirs, original, is_sent)?;
             // An equal object may come from our own last request, whose outcome is unknown. That request is repeated.
             spared.extend(decision.is_for_others().then(|| (key.clone(), decision)));
             state.updated.insert(key.clone(), theirs.times.updated);
@@ -267,9 +279,14 @@ impl Lookout for Decisions {
             if first_look.is_none_or(|began| began.elapsed() > FRESH) {
                 self.look_again(&keys).await?;
             }
-            let state = self.state.lock();
-            keys.retain(|key| state.decided.get(key).is_some_and(|it| it.is_for_others()));
-            Ok(keys)
+            let mut state = self.state.lock();
+            let is_spared =
+                |key: &mut Key| state.decided.get(key).is_some_and(|it| it.is_for_others());
+            let spared = Vec::from_iter(keys.extract_if(.., is_spared));
+            if spared.is_empty() {
+                state.sent.extend(keys);
+            }
+            Ok(spared)
         })
     }
 
