@@ -8,6 +8,7 @@ use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
 use crate::journal::Note;
+use crate::model::Key;
 
 /// In the job's state: a [`Findability`] as JSON, unless there is nothing to say.
 const FINDABILITY: Note<String> = Note::named("searches");
@@ -22,6 +23,7 @@ pub(super) struct Findability {
     pub mended: u64,
     /// Objects that the server had acknowledged and did not have.
     pub lost: u64,
+    pub absent: Absent,
     /// Objects that a graph does not lead to however often they are inserted. That is its recall.
     pub cut_off: u64,
     /// Objects that were in doubt and could only be written again as they are.
@@ -47,7 +49,26 @@ impl Unfindable {
     }
 }
 
+/// The objects that are missing although the job has written or found them, and that it has not written again.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(in crate::commands) struct Absent {
+    pub count: u64,
+    pub first: Vec<String>,
+}
+
+impl Absent {
+    pub(super) fn add(&mut self, keys: &[Key]) {
+        self.count += keys.len() as u64;
+        let named = keys.iter().take(NAMED.saturating_sub(self.first.len()));
+        self.first.extend(named.map(Key::to_string));
+    }
+}
+
 impl Target<'_> {
+    pub fn absent(&self) -> Result<Absent> {
+        Ok(self.findability()?.absent)
+    }
+
     pub(super) fn findability(&self) -> Result<Findability> {
         let text = FINDABILITY
             .of_member(self.indexing.member)

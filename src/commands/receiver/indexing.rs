@@ -78,6 +78,12 @@ impl Target<'_> {
         keys.clear().map(|()| keys)
     }
 
+    /// The objects that the stage has found missing and has not written again. Another machine may lack some.
+    pub fn absent_keys(&self) -> Result<Versions> {
+        let path = self.folder.versions_path(self.indexing.member)?;
+        Versions::open(&path.with_extension("absent"))
+    }
+
     /// Tells the stage of objects that are written after its first time.
     pub fn note_written(&self, keys: &[Key]) -> Result<()> {
         let mut recent = self.indexing.recent.lock();
@@ -102,17 +108,23 @@ impl Target<'_> {
         Ok(is_wanted && self.indexing.recent.lock().is_none())
     }
 
-    /// False if nothing can have left a hole. A merge may meet the holes of others. The server may restart unnoticed
-    /// during the pauses of a rate limit, and another replica at any time.
-    pub(super) fn needs_check(&self) -> Result<bool> {
-        let (session, tuning) = (self.session, &self.session.tuning);
-        Ok(self.doubts_earlier_writes()?
-            || stage::WANTED.is_in(&self.folder.state()?)
-            || session.policy.progress.retries() > 0
+    /// False if the server has run all the time, and so has lost nothing. It may restart unnoticed between two runs, and
+    /// during the pauses of a rate limit.
+    pub(super) fn may_have_restarted(&self) -> Result<bool> {
+        let (state, tuning) = (self.folder.state()?, &self.session.tuning);
+        let is_later_run = RESUMED.is_in(&state) || REPLACES.is_in(&state);
+        Ok(is_later_run && self.indexing.recent.lock().is_none()
+            || self.session.policy.progress.retries() > 0
             || self.indexing.mender.outages() > Some(0)
-            || self.rules.merge
             || tuning.objects_per_second.is_some()
-            || tuning.bytes_per_second.is_some()
+            || tuning.bytes_per_second.is_some())
+    }
+
+    /// False if nothing can have left a hole. A merge may meet the holes of others, and another replica may restart unnoticed.
+    pub(super) fn needs_check(&self) -> Result<bool> {
+        Ok(self.may_have_restarted()?
+            || stage::WANTED.is_in(&self.folder.state()?)
+            || self.rules.merge
             || self.client.searchers(&self.name).len() > 1)
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::commands::listing::key_merge::{KeyStream, Next};
-use crate::commands::listing::versions::{VersionReader, Versions};
+use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::indexes::{
     Findings, IndexCheck, MAX_MENDS, Miss, Rounds, UNSTABLE, keys_of,
 };
@@ -162,6 +162,7 @@ impl<'a> IndexStage<'a> {
             let (retries, mended) = (progress.retries(), self.result.mended);
             self.result.unfindable.clone_from(&before.unfindable);
             self.result.cut_off = before.cut_off;
+            self.result.absent.clone_from(&before.absent);
             self.check.forget_graphs();
             let mut is_changed = Box::pin(self.reconnect(tenants)).await?;
             if target.needs_check()? {
@@ -330,7 +331,13 @@ impl<'a> IndexStage<'a> {
         }
         let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
-        if is_open && !target.rules.merge && self.is_unused().await? {
+        let may_write = is_open && !target.rules.merge && self.is_unused().await?;
+        if !(may_write && target.may_have_restarted()?) {
+            // Another program may have deleted them.
+            target.absent_keys()?.set(&lost, Version::Uncertain)?;
+            self.result.absent.add(&std::mem::take(&mut lost));
+        }
+        if may_write && !(misses.is_empty() && lost.is_empty()) {
             self.result.lost += lost.len() as u64;
             lost.extend(keys_of(&misses));
             lost.sort();

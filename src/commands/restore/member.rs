@@ -10,6 +10,7 @@ use crate::commands::compare::diff;
 use crate::commands::compare::diff::{Change, Comparison, Difference, RestoredPart};
 use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
+use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::identity::replicas;
@@ -266,6 +267,14 @@ impl Member<'_> {
         facts: &MemberFacts,
         to_activate: Option<TenantsToActivate>,
     ) -> Result<Comparison> {
+        let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
+        if self.target.absent()?.count > 0 {
+            let absent = self.target.absent_keys()?;
+            let mut keys = absent.between(None, None);
+            while let Some((key, _)) = keys.next().await? {
+                rejected.insert(key);
+            }
+        }
         let part = RestoredPart {
             archive: Archive::clone(&self.archive),
             selection: self.selection(facts)?,
@@ -273,7 +282,7 @@ impl Member<'_> {
             client: &self.target.client,
             renames: self.renames.clone(),
             name: &self.target.name,
-            rejected: reconcile::read_rejected(&self.target.folder, self.number)?,
+            rejected,
             merged: self.request.merge,
             keeps: self.request.keeps_existing(),
         };

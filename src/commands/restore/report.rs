@@ -2,6 +2,7 @@
 
 use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
+use crate::commands::inventory::quoted;
 use crate::commands::live::identity::replicas;
 use crate::commands::receiver::{FoundConflicts, STAYS_DELETED, dangling_note};
 use crate::commands::restore::facts::MemberFacts;
@@ -24,6 +25,7 @@ impl Member<'_> {
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let mut verdict = self.judge_counts(tally, facts, notes)?;
+        verdict = verdict.max(self.judge_absent(notes)?);
         notes.extend(dangling_note(facts.dangling));
         if references.rejected > facts.dangling {
             notes.push(format!(
@@ -65,6 +67,30 @@ impl Member<'_> {
             verdict = verdict.max(found.verdict);
         }
         Ok(verdict.max(self.judge_switch(facts, notes)?))
+    }
+
+    /// Names the objects that have vanished during the job.
+    fn judge_absent(&self, notes: &mut Vec<String>) -> Result<Verdict> {
+        let (absent, request) = (self.target.absent()?, &self.request);
+        if absent.count == 0 {
+            return Ok(Verdict::Complete);
+        }
+        let tenants = request
+            .tenants
+            .iter()
+            .map(|it| format!(" --tenant {}", quoted(it)));
+        let is_part = request.subset.selects_objects() || !request.subset.properties.is_empty();
+        notes.push(format!(
+            "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `elysiactl col restore {} --name {}{} --merge --on-conflict skip --url {}`{}",
+            counted(absent.count, "object"),
+            absent.first.join(", "),
+            quoted(&request.archive.to_string_lossy()),
+            self.target.name,
+            String::from_iter(tenants),
+            self.target.client.address(),
+            if is_part { " with the same selection" } else { "" }
+        ));
+        Ok(Verdict::Incomplete)
     }
 
     /// Adds what has become of the objects that the archive lacks.
@@ -118,7 +144,8 @@ impl Member<'_> {
     ) -> Result<Verdict> {
         let (accepted, rejected) = (tally.accepted, tally.rejected);
         let (taken, before, after) = (facts.taken()?, facts.made()?.before, facts.counted()?);
-        let stored = accepted.saturating_sub(taken.repeated);
+        let absent = self.target.absent()?.count;
+        let stored = accepted.saturating_sub(taken.repeated + absent);
         let mut verdict = Verdict::Complete;
         if rejected > 0 {
             notes.extend(self.reasons()?);
@@ -137,7 +164,7 @@ impl Member<'_> {
         let least = if before == 0 || self.request.replace {
             stored
         } else {
-            before.saturating_sub(rejected).max(stored)
+            before.saturating_sub(rejected + absent).max(stored)
         };
         if !facts.deactivated.is_empty() {
             let names: Vec<&str> = facts.deactivated.iter().map(Tenant::as_str).collect();
@@ -147,7 +174,7 @@ impl Member<'_> {
             ));
             verdict = verdict.max(Verdict::Incomplete);
         }
-        if let Some(note) = shortfall_note(facts, rejected) {
+        if let Some(note) = shortfall_note(facts, rejected + absent) {
             notes.push(note);
             verdict = Verdict::Different;
         } else if after < least && facts.deactivated.is_empty() {

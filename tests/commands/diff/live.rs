@@ -206,7 +206,7 @@ async fn rejected_objects_exit_3_and_are_not_differences() {
     assert!(
         back.notes
             .iter()
-            .any(|note| note.contains("objects that the server rejected: 1")),
+            .any(|note| note.contains("objects that the job has reported: 1")),
         "{back:?}"
     );
 }

@@ -164,3 +164,26 @@ fn requests_are_small_once_another_writer_has_been_seen() {
     let (alone, contended) = (writes(|_| {}), writes(|store| update(store, 0)));
     assert!(alone <= 4 && contended > 8, "{alone} {contended}");
 }
+
+#[test]
+fn an_object_that_vanishes_without_an_outage_is_named_and_not_written_again() {
+    let world = World::with(20);
+    world.store().add_alias("Live", "Article");
+    let restore = back_up(&world, "--batch-size 10 --workers 1");
+    let store = world.store().clone();
+    world.at_request(2, WRITE, move || {
+        let last = store.dump("Copy").pop().unwrap();
+        store.put("Copy", "", last.id, None);
+    });
+    let flags = "--name Copy --switch-alias Live --verify --force --batch-size 10 --workers 1";
+    let ended = world.run(&format!("{restore} {flags}")).with(3);
+    assert_eq!(world.store().count("Copy"), 19);
+    assert_eq!(world.store().aliases()["Live"], "Article");
+    let (_, hint) = ended
+        .stderr
+        .split_once("to bring them back, run `elysiactl ")
+        .unwrap();
+    let merge = hint.split('`').next().unwrap();
+    world.run(&format!("{merge} --force")).with(0);
+    world.assert_equal("Article", "Copy");
+}

@@ -138,7 +138,7 @@ pub(crate) struct RestoredPart<'a> {
     pub name: &'a CollectionName,
     /// The new names of all collections that were restored together, including this one.
     pub renames: Renames,
-    /// The objects that the server rejected.
+    /// The objects that the job has reported as rejected or missing.
     pub rejected: BTreeSet<Key>,
     /// True if the collection may hold other objects, too.
     pub merged: bool,
@@ -405,7 +405,7 @@ impl Judge for Restored {
         match change {
             Change::Extra if self.merged => Judgement::Ignored,
             Change::Missing | Change::Different if self.rejected.contains(key) => {
-                Judgement::Explained("objects that the server rejected")
+                Judgement::Explained("objects that the job has reported")
             }
             Change::Different if self.keeps => Judgement::Explained(KEPT),
             _ => Judgement::Differs,
