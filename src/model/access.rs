@@ -98,16 +98,28 @@ impl AccessRules {
             if let Some((_, new)) = renames.iter().find(|(old, _)| old.as_str() == pattern) {
                 return vec![permission.on(new)];
             }
-            let glob = pattern.replace(".*", "*");
-            let matches = |name: &CollectionName| matches_glob(&glob, name.as_str());
             let lost = renames.iter();
-            let lost = lost.filter(|(old, new)| matches(old) && !matches(new));
+            let lost =
+                lost.filter(|(old, new)| permission.applies_to(old) && !permission.applies_to(new));
             let added = lost.map(|(_, new)| permission.on(new));
             added.chain([permission.clone()]).collect()
         };
         for permissions in self.roles.values_mut() {
             *permissions = permissions.iter().flat_map(follow).collect();
         }
+    }
+
+    /// The roles that allow an action on `old` and not on `new`.
+    pub fn losing_access(&self, old: &CollectionName, new: &CollectionName) -> Vec<&str> {
+        let loses = |permissions: &BTreeSet<Permission>| {
+            let actions = |name| {
+                let allowed = permissions.iter().filter(|it| it.applies_to(name));
+                BTreeSet::from_iter(allowed.map(|it| it.action.clone()))
+            };
+            !actions(old).is_subset(&actions(new))
+        };
+        let roles = self.roles.iter().filter(|it| loses(it.1));
+        roles.map(|it| it.0.as_str()).collect()
     }
 
     /// The patterns that are neither names nor globs. Only the server knows which collections they match.
@@ -149,6 +161,11 @@ impl Permission {
     fn collection(&self) -> Option<&str> {
         let mut scopes = self.scopes.values();
         scopes.find_map(|scope| scope.get(COLLECTION).map(String::as_str))
+    }
+
+    fn applies_to(&self, name: &CollectionName) -> bool {
+        let glob = self.collection().map(|it| it.replace(".*", "*"));
+        glob.is_some_and(|glob| matches_glob(&glob, name.as_str()))
     }
 
     fn on(&self, collection: &CollectionName) -> Permission {

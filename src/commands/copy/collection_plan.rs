@@ -15,7 +15,7 @@ use crate::commands::live::source::SourceState;
 use crate::commands::live::{identity, lookup};
 use crate::commands::receiver::{
     BadReference, Caution, Existing, Wanted, Wording, bad_reference, check_lacks, check_modules,
-    has_aliases, to_server, warn_of_erased,
+    has_aliases, locked_out_roles, to_server, warn_of_erased,
 };
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
@@ -162,16 +162,20 @@ impl CollectionPlan {
         if is_standby {
             record::check(session, request, [&ends.source, &ends.target])?;
         }
+        let (mut aliased, mut cautions) = (None, wanted.cautions.clone());
+        if let Some(name) = &request.switch_alias {
+            aliased = alias::look_up(session, &ends.target, name).await?;
+        }
+        if let Some(old) = &aliased {
+            cautions.extend(locked_out_roles(session, &ends.target, old, &request.name).await?);
+        }
         Ok(CollectionPlan {
             request: request.clone(),
             there,
             is_standby,
             blocked_for: None,
-            cautions: wanted.cautions.clone(),
-            aliased: match &request.switch_alias {
-                Some(name) => alias::look_up(session, &ends.target, name).await?,
-                None => None,
-            },
+            cautions,
+            aliased,
             fitted: to_server(&wanted.definition, &ends.version)?,
             wanted,
             renames,

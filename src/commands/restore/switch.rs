@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::tenants::inactive::states;
-use crate::commands::receiver::{Caution, has_aliases, look_up_alias, put_by_hand};
+use crate::commands::receiver::{
+    Caution, has_aliases, locked_out_roles, look_up_alias, put_by_hand,
+};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
@@ -85,6 +87,8 @@ impl ArchivePlan {
             });
             return Ok(());
         };
+        self.cautions
+            .extend(locked_out_roles(session, client, old, name).await?);
         let mut later = policy
             .run("list tenants", || tenants_of(client, old))
             .await?;

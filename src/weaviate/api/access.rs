@@ -75,6 +75,17 @@ impl Client {
         Ok(rules)
     }
 
+    /// Like [`Client::access_rules`], with the roles alone.
+    pub(crate) async fn role_rules(&self) -> Result<AccessRules> {
+        let roles = self.roles().await?.into_iter();
+        Ok(AccessRules {
+            roles: roles
+                .map(|it| (it.name, it.permissions.unwrap_or_default()))
+                .collect(),
+            ..AccessRules::default()
+        })
+    }
+
     async fn roles(&self) -> Result<Vec<ListedRole>> {
         let reply = self.get("authz/roles").await?;
         let roles: Option<Vec<ListedRole>> = self.parse("list roles", &reply)?;

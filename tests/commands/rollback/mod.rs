@@ -4,6 +4,7 @@ mod inactive;
 mod nights;
 mod references;
 mod replace;
+mod roles;
 mod settings;
 mod switch;
 mod writers;

@@ -1,0 +1,45 @@
+//! The roles that `--switch-alias` would lock out. The server authorizes the collection behind an alias, not the alias.
+
+use crate::commands::receiver::Caution;
+use crate::commands::session::Session;
+use crate::error::{Kind, Result};
+use crate::model::CollectionName;
+use crate::weaviate::Client;
+
+/// What the user must know before an alias moves from `old` to `new`. Grants nothing.
+pub(in crate::commands) async fn locked_out_roles(
+    session: &Session,
+    client: &Client,
+    old: &CollectionName,
+    new: &CollectionName,
+) -> Result<Option<Caution>> {
+    if old == new {
+        return Ok(None);
+    }
+    let policy = session.context().policy;
+    let text = match policy.run("list roles", || client.role_rules()).await {
+        Ok(rules) => {
+            let roles = rules.losing_access(old, new);
+            if roles.is_empty() {
+                return Ok(None);
+            }
+            format!(
+                "these roles have permissions on `{old}` that they lack on `{new}`, so their users get 403 once the alias has moved: {}; add the same permissions on `{new}` before that, with POST /v1/authz/roles/ROLE/add-permissions",
+                roles.join(", ")
+            )
+        }
+        // The server has no roles.
+        Err(error) if error.kind() == Kind::Incompatible => return Ok(None),
+        Err(error) if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) => {
+            return Err(error);
+        }
+        Err(error) => format!(
+            "cannot check whether the roles that may use `{old}` may also use `{new}`, as applications need once the alias has moved: {}",
+            error.message()
+        ),
+    };
+    Ok(Some(Caution {
+        topic: "roles",
+        text,
+    }))
+}
