@@ -1,5 +1,7 @@
 //! Cancels an unfinished restore.
 
+mod leftovers;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -7,14 +9,14 @@ use crate::commands::inventory::reading;
 use crate::commands::live::identity::check_address;
 use crate::commands::live::indexes;
 use crate::commands::live::tenants::record::TenantRecord;
-use crate::commands::receiver::cancel_targets;
+use crate::commands::receiver::{Created, cancel_targets};
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
 use crate::commands::session::server::Server;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::journal::JobFolder;
 use crate::model::CollectionName;
-use crate::weaviate::Role;
+use crate::weaviate::{Collection, Role};
 
 /// The collections are kept, unless `remove_target` is set and the job created them. `archives` are those of the job.
 pub(in crate::commands) async fn cancel(
@@ -24,24 +26,42 @@ pub(in crate::commands) async fn cancel(
     archives: &[PathBuf],
     remove_target: bool,
 ) -> Result<()> {
-    let state = &folder.state()?;
+    let (state, folder) = (&folder.state()?, Arc::new(folder));
+    if !remove_target && !state.is_done {
+        // A job can be cancelled although its journal is damaged or its server is gone. The last note then applies.
+        match Box::pin(leftovers::tidy(session, server, &folder)).await {
+            Err(error) if error.kind() == Kind::Interrupted => return Err(error),
+            _ => {}
+        }
+    }
     if indexes::has_nudges(&folder)?
         || !folder.obligations()?.is_empty()
         || !TenantRecord::all(&folder)?.is_empty()
     {
         let client = server.client(Role::Target)?;
         check_address(session, state, &client)?;
-        let kept =
-            |name: &CollectionName| format!("the partly restored collection `{name}` is kept");
+        let mut missing = Vec::new();
+        for created in Created::all(&folder, state)?
+            .iter()
+            .filter(|_| !remove_target)
+        {
+            if let Ok(Collection::Missing) = client.collection(created.name()).await {
+                missing.push(created.name().clone());
+            }
+        }
+        let kept = |name: &CollectionName| {
+            if missing.contains(name) {
+                return format!("collection `{name}` does not exist");
+            }
+            format!("the partly restored collection `{name}` is kept")
+        };
         indexes::put_back(session, &client, &folder).await?;
         cancel_targets(session, &client, (&folder, state), (remove_target, kept)).await?;
     }
     if !remove_target {
         indexes::warn_of_holes(session, &folder)?;
     }
-    forget(Arc::new(folder), state, |folder| {
-        remove(session, folder, state)
-    })?;
+    forget(folder, state, |folder| remove(session, folder, state))?;
     if let Err(error) = reading::forget(&state.spec.identity, archives.iter().map(PathBuf::as_path))
     {
         session.warn(&format!(

@@ -1,0 +1,63 @@
+//! `jobs cancel` repairs what it can, and says truly what stays.
+
+use elysiactl::sandbox::{Settings, sample_definition};
+use serde_json::json;
+use support::program::{Ended, Moment, World};
+
+use super::{WRITE, assert_says, back_up, import};
+
+fn cancel(world: &World) -> Ended {
+    let job = world.unfinished().unwrap();
+    world.run(&format!("jobs cancel {job}")).with(0)
+}
+
+#[test]
+fn the_interrupted_batch_of_a_replace_is_indexed() {
+    let world = World::with(10);
+    let (expected, restore) = (
+        world.store().dump("Article"),
+        back_up(&world, "--workers 1"),
+    );
+    import(&world, "", &[0, 1, 2], &json!({"title": "spoilt"}));
+    world.run_killed(
+        &format!("{restore} --replace --force --workers 1"),
+        1,
+        WRITE,
+        Moment::After,
+    );
+    assert!(!world.store().unfindable("Article").is_empty());
+    assert_says(&cancel(&world), "indexed again in `Article`");
+    support::assert_findable(world.store(), "Article", "the cancellation");
+    assert!(world.store().dump("Article") == expected);
+}
+
+#[test]
+fn objects_without_their_references_are_announced() {
+    let (world, mut definition) = (
+        World::new(Settings::default()),
+        sample_definition("Article"),
+    );
+    definition["properties"] =
+        json!([{"name": "next", "dataType": ["Article"]}, {"name": "title", "dataType": ["text"]}]);
+    world.store().create(&definition).unwrap();
+    import(&world, "", &[0], &json!({}));
+    let restore = back_up(&world, "");
+    import(&world, "", &[0], &json!({"title": "spoilt"}));
+    world.run_killed(
+        &format!("{restore} --replace --force"),
+        1,
+        WRITE,
+        Moment::After,
+    );
+    assert_says(&cancel(&world), "may lack their references");
+}
+
+#[test]
+fn a_collection_that_was_never_created_is_not_called_kept() {
+    let world = World::with(3);
+    let restore = back_up(&world, "") + " --name Copy";
+    world.run_killed(&restore, 1, ("POST", "/v1/schema"), Moment::Before);
+    let ended = cancel(&world);
+    assert_says(&ended, "collection `Copy` does not exist");
+    assert!(!ended.stderr.contains("is kept"), "{ended:#?}");
+}
