@@ -28,6 +28,7 @@ pub use api::features::{Fitted, Loss, fit_to, version_numbers};
 pub use api::incarnation::{Incarnation, Recognise};
 pub use api::properties::PropertyRules;
 pub use api::quantization::declining_quantization;
+pub(crate) use api::schema::creatable_as_it_is;
 pub use api::schema::{
     SettingDifference, automation, creatable, definition_holds, definitions_match, dropped_vectors,
     unindexed_vectors, with_automation, without_default_vectorizer,
@@ -58,6 +59,7 @@ pub use references::{
 pub(crate) use replicas::options::{Consistency, Replicas};
 pub(crate) use replicas::spread::Effect;
 pub(crate) use replicas::state::Evidence;
+pub(crate) use write::lookout::Lookout;
 pub use write::reasons::{Reason, reason_of};
 pub use write::request::Requirements;
 pub use write::sink::CollectionSink;

@@ -1,5 +1,5 @@
 //! Prepares the target collection of a job: creates it or checks the one to merge into, and creates its tenants. After
-//! the data is written, sets tenant states, automation flags and aliases.
+//! the data is written, sets tenant states and aliases.
 //!
 //! This module does not know where definition, tenants and aliases come from. It changes only collections that are
 //! identified as the job's, and records temporary changes before it makes them.
@@ -27,6 +27,7 @@ mod properties;
 mod references;
 mod replicas;
 mod restart;
+mod roles;
 mod searchable;
 mod tenants;
 mod vectors;
@@ -47,7 +48,8 @@ pub(super) use batch::{Unwritten, apply_page};
 pub(super) use by_hand::put_by_hand;
 pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
 pub(super) use conflicts::{
-    ConflictSink, ExistingObjects, FoundConflicts, refuse_conflict, refuse_conflicts,
+    ConflictSink, ExistingObjects, FoundConflicts, OTHER_WRITERS, STAYS_DELETED, refuse_conflict,
+    refuse_conflicts, seen_path,
 };
 pub(super) use contents::{Content, ContentHasher};
 pub(super) use created::{Created, cancel_targets, has_only_active_tenants};
@@ -68,6 +70,7 @@ pub(super) use plan::{ConflictCounts, describe_existence};
 pub(super) use properties::{Additions, check_merge};
 pub(super) use references::{BadReference, bad_reference};
 pub(super) use restart::{make_room, restart_questions};
+pub(super) use roles::locked_out_roles;
 pub(super) use searchable::Writer;
 pub(super) use tenants::{Aliases, has_aliases};
 pub(super) use vectors::{NewModel, reads_references, spellings, undefined_vectors, vector_names};

@@ -10,6 +10,7 @@ use crate::commands::compare::diff;
 use crate::commands::compare::diff::{Change, Comparison, Difference, RestoredPart};
 use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
+use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::identity::replicas;
@@ -34,7 +35,7 @@ use crate::job::{Job, Lane};
 use crate::model::{Renames, Tenant};
 use crate::sync::erased;
 use crate::weaviate::{
-    Collection, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus, with_names,
+    CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus, with_names,
 };
 
 /// One collection of a restore.
@@ -97,13 +98,6 @@ impl Member<'_> {
 
     /// The part of the archive that is restored.
     pub async fn source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
-        if self.request.merge
-            && let Collection::Found(found) =
-                self.target.client.collection(&self.target.name).await?
-        {
-            // An earlier run may already have restored the flags.
-            self.target.pin_automation(&found).await?;
-        }
         let source = match self.is_without_objects() {
             true => self.archive.source().without_objects(),
             false => self.archive.source(),
@@ -139,17 +133,21 @@ impl Member<'_> {
             true => sink,
             false => sink.beginning_with(facts.taken()?.expected),
         };
-        let sink = self.target.resolving(sink, self.existing_objects(facts)?)?;
         let until = OVERWRITE_UNTIL
             .of_member(self.number)
             .of(&self.target.folder.state()?)?;
-        Ok(sink
-            .sparing_updated_since(until)
-            .listing_in(self.stored_keys()?))
+        let sink = self
+            .target
+            .resolving(sink, self.existing_objects(facts)?, until)?;
+        Ok(sink.listing_in(self.stored_keys()?))
     }
 
     /// Compares archived objects with those of the target.
     pub fn existing_objects(&self, facts: &MemberFacts) -> Result<ExistingObjects> {
+        self.compared_objects(facts, self.request.moves_vectors(&self.archive))
+    }
+
+    fn compared_objects(&self, facts: &MemberFacts, with_vectors: bool) -> Result<ExistingObjects> {
         let (target, made) = (&self.target, &facts.made()?.definition);
         let selection = &facts.taken()?.selection;
         // The objects in the archive refer to the old names.
@@ -160,7 +158,6 @@ impl Member<'_> {
             hidden_vectors: selection.left_out.clone(),
             ..ContentHasher::without(shape, left_out.collect())
         };
-        let with_vectors = self.request.moves_vectors(&self.archive);
         ExistingObjects::of(target, made, ours, with_vectors)
     }
 
@@ -200,6 +197,12 @@ impl Member<'_> {
         };
         if self.request.retry.is_some() {
             return Ok((source, sink.keeping_others()));
+        }
+        // Otherwise an object may differ from the archived one although nobody has written it.
+        let is_stored_as_archived =
+            self.archive.is_ours() && !self.request.force_schema && self.request.reshape.is_empty();
+        if self.request.merge && is_stored_as_archived {
+            return Ok((source, self.compared_objects(facts, false)?.watching(sink)));
         }
         // An object that existed before or comes twice in the archive may already have references.
         let may_have_some = self.request.merge || taken.repeated > 0;
@@ -264,6 +267,14 @@ impl Member<'_> {
         facts: &MemberFacts,
         to_activate: Option<TenantsToActivate>,
     ) -> Result<Comparison> {
+        let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
+        if self.target.absent()?.count > 0 {
+            let absent = self.target.absent_keys()?;
+            let mut keys = absent.between(None, None);
+            while let Some((key, _)) = keys.next().await? {
+                rejected.insert(key);
+            }
+        }
         let part = RestoredPart {
             archive: Archive::clone(&self.archive),
             selection: self.selection(facts)?,
@@ -271,7 +282,7 @@ impl Member<'_> {
             client: &self.target.client,
             renames: self.renames.clone(),
             name: &self.target.name,
-            rejected: reconcile::read_rejected(&self.target.folder, self.number)?,
+            rejected,
             merged: self.request.merge,
             keeps: self.request.keeps_existing(),
         };
@@ -279,7 +290,7 @@ impl Member<'_> {
         compared.map_err(diff::of_target)
     }
 
-    /// Sets tenant states, automation flags and aliases after the data is written. With `is_needed_later`, the tenants stay
+    /// Sets tenant states and aliases after the data is written. With `is_needed_later`, the tenants stay
     /// active until a later run calls this again.
     pub async fn settle(&self, facts: &mut MemberFacts, is_needed_later: bool) -> Result<()> {
         let (target, mut tenants) = (&self.target, self.tenants(facts)?);

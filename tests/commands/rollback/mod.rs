@@ -1,10 +1,14 @@
 //! Going back to an archive: `col restore --replace`, `--switch-alias`, and the nights that follow an alias.
 
+mod cancel;
 mod inactive;
 mod nights;
 mod references;
 mod replace;
+mod roles;
+mod settings;
 mod switch;
+mod writers;
 
 use std::time::Duration;
 
