@@ -32,12 +32,14 @@ struct Placed {
     moment: Moment,
     finished: Timestamp,
     run: Option<usize>,
+    /// Its run, or else the last one that had started by its second.
+    follows: Option<usize>,
 }
 
 /// The runs of one server so far.
 #[derive(Default)]
 struct Clock {
-    starts: Vec<Moment>,
+    starts: Vec<(Moment, usize)>,
     /// Their latest start or archive.
     latest: i64,
 }
@@ -54,6 +56,7 @@ impl Timeline {
                 moment: UNKNOWN,
                 finished: it.finished,
                 run,
+                follows: run,
             },
         ));
         let mut made = vec![Vec::new(); runs.len()];
@@ -63,7 +66,7 @@ impl Timeline {
         let (mut clocks, mut starts) = (HashMap::<&str, Clock>::new(), Vec::new());
         for (run, made) in runs.iter().zip(made) {
             let clock = clocks.entry(&run.cluster).or_default();
-            let (previous, wrong) = clock.starts.last().copied().unwrap_or_default();
+            let (previous, wrong) = clock.starts.last().map_or((0, 0), |it| it.0);
             let claimed = run.started.as_second();
             let is_wrong = is_ahead(run.started) || claimed + TOLERATED_SECONDS < previous;
             let start = match is_wrong {
@@ -80,7 +83,7 @@ impl Timeline {
                 placed[place].moment = (second, start.1);
                 clock.latest = clock.latest.max(second);
             }
-            clock.starts.push(start);
+            clock.starts.push((start, starts.len()));
             starts.push(start);
         }
         for (Dated { entry, .. }, it) in archives.iter().zip(&mut placed) {
@@ -88,8 +91,9 @@ impl Timeline {
                 let second = entry.timestamp.as_second();
                 let clock = clocks.get(entry.cluster.as_str());
                 let starts = clock.map_or(&[][..], |it| &it.starts);
-                let before = &starts[..starts.partition_point(|it| it.0 <= second)];
-                it.moment = (second, before.last().map_or(0, |it| it.1));
+                let before = &starts[..starts.partition_point(|it| it.0.0 <= second)];
+                it.moment = (second, before.last().map_or(0, |it| it.0.1));
+                it.follows = before.last().map(|it| it.1);
             }
         }
         Timeline {
@@ -100,13 +104,14 @@ impl Timeline {
 
     /// Sorts the archives of one collection, oldest first.
     pub fn order(&self, archive: usize) -> impl Ord + Copy + use<> {
-        (self.archives[archive].moment, archive)
+        let it = &self.archives[archive];
+        (it.moment, it.follows, archive)
     }
 
     /// Sorts archives of different collections.
     pub fn order_across(&self, archive: usize) -> impl Ord + Copy + use<> {
         let it = &self.archives[archive];
-        (it.moment, it.finished, it.run, archive)
+        (it.moment, it.follows, it.finished, archive)
     }
 
     /// How long `later` was made after `earlier`.

@@ -33,7 +33,7 @@ pub(crate) struct Choice<'a> {
     pub mixed: Vec<Vec<&'a str>>,
     /// The archives that were saved by each alias, oldest first.
     series: BTreeMap<&'a str, Vec<usize>>,
-    /// What would be chosen if the references of encrypted archives were known.
+    /// What would be chosen if the references of encrypted archives were known, and what keeps older runs out of reach.
     possible: Vec<usize>,
 }
 
@@ -301,7 +301,7 @@ impl<'a> Choice<'a> {
         all
     }
 
-    /// The archives that some form of restore would take. A prune keeps them.
+    /// The archives that some form of restore would take, or that decide what it takes. A prune keeps them.
     pub fn held(&self) -> impl Iterator<Item = usize> {
         let is_replaced = |it: &&Chosen<'_>| matches!(it.absence, Some(Absence::Replaced { .. }));
         let all = self.collections.values();

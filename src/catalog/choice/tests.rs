@@ -83,7 +83,7 @@ impl History {
                 server.behind_alias = Some(next);
             }
             4 if some < self.archives.len() => self.archives[some].condition = Condition::Damaged,
-            5 if some < self.archives.len() => self.archives[some].is_accepted = true,
+            5 => self.accept_a_loss(),
             kind @ 6..9 if server.counts.contains_key(name) => {
                 server.follows_run = false;
                 let made = self.back_up(number, name, self.second, None);
@@ -104,6 +104,17 @@ impl History {
                 }
                 self.run(number, selector);
             }
+        }
+    }
+
+    fn accept_a_loss(&mut self) {
+        let holdings = self.holdings(|_| true);
+        let loss = self.dice.choice(holdings.losses.all());
+        for place in loss
+            .into_iter()
+            .flat_map(|it| holdings.losses.substitutes(it.before))
+        {
+            self.archives[truly(&holdings, place)].is_accepted = true;
         }
     }
 
@@ -370,4 +381,26 @@ fn the_strictest_prune_changes_no_restore() {
         let pruned = history.holdings(|it| kept.contains(&it.entry.seal));
         assert_eq!(outcome(&holdings), outcome(&pruned), "seed {seed}");
     }
+}
+
+#[test]
+fn runs_of_one_second_keep_their_order_whatever_the_names_of_their_archives() {
+    let mut history = History::of(0);
+    (history.archives, history.made_by, history.runs) = Default::default();
+    for format in ["json", ""] {
+        let made = history.back_up(0, "B", START, None);
+        let made = &mut history.archives[made].entry;
+        made.file = format!("B_full_20270115_080000{format}");
+        let mut run = RunRecord::new(format, time(START), SERVERS[0], Selector::default());
+        run.collections.push(RunMember {
+            name: "B".to_owned(),
+            exit_code: Some(0),
+            archive: Some(made.clone().into()),
+        });
+        history.runs.push(run);
+    }
+    history.archives.reverse();
+    let holdings = history.holdings(|_| true);
+    let newest = choose(&holdings, SERVERS[0]).collections["B"].newest;
+    assert_eq!(newest.map(|at| truly(&holdings, at)), Some(1));
 }

@@ -47,6 +47,9 @@ impl<'a> Choice<'a> {
         }
         self.follow_references();
         self.possible = self.possible_steps();
+        let mixed = self.mixed.iter().flatten();
+        let barriers = mixed.filter_map(|name| self.barrier(&self.collections[name]));
+        self.possible.extend(Vec::from_iter(barriers));
     }
 
     /// The collections that are tied by references, directly or through others. One that is deleted has no later run.
@@ -77,21 +80,33 @@ impl<'a> Choice<'a> {
         groups
     }
 
+    /// The usable archives that are not much older than the newest one, oldest first.
+    fn within_reach(&self, chosen: &Chosen<'_>) -> Vec<usize> {
+        let (holdings, Some(newest)) = (self.holdings, chosen.newest) else {
+            return Vec::new();
+        };
+        let is_near = |at: &usize| {
+            holdings.archives[*at].is_usable()
+                && holdings.timeline.seconds_between(*at, newest) <= MOST_SECONDS_BACK
+        };
+        let all = chosen.archives.iter().copied();
+        all.take_while(|at| *at != newest).filter(is_near).collect()
+    }
+
     /// The archive before the newest one, if it may take its place.
     fn step_back(&self, chosen: &Chosen<'_>) -> Option<usize> {
-        let (holdings, newest) = (self.holdings, chosen.newest?);
-        let earlier = chosen
-            .archives
-            .iter()
-            .copied()
-            .take_while(|at| *at != newest);
-        let previous = earlier
-            .filter(|at| holdings.archives[*at].is_usable())
-            .last()?;
-        let is_near = holdings.timeline.seconds_between(previous, newest) <= MOST_SECONDS_BACK;
-        let is_less =
-            holdings.archives[newest].is_whole() && !holdings.archives[previous].is_whole();
-        (is_near && !is_less).then_some(previous)
+        let (newest, previous) = (chosen.newest?, self.within_reach(chosen).pop()?);
+        let is_whole = |at: usize| self.holdings.archives[at].is_whole();
+        (is_whole(previous) || !is_whole(newest)).then_some(previous)
+    }
+
+    /// The archive before the newest one, if the choice could go back to an older run once that is deleted.
+    fn barrier(&self, chosen: &Chosen<'_>) -> Option<usize> {
+        let timeline = &self.holdings.timeline;
+        let mut earlier = self.within_reach(chosen);
+        let previous = earlier.pop()?;
+        let has_run = earlier.iter().any(|at| timeline.run_of(*at).is_some());
+        has_run.then_some(previous)
     }
 
     /// The archive of each member from the last run that has all of them.

@@ -93,7 +93,7 @@ impl Stock {
         let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
         let file = |at: usize| holdings.entry(at).file.clone();
         for choice in catalog::choose_each(holdings) {
-            let why = "a restore would take it";
+            let why = "a restore needs it";
             needed.extend(choice.held().map(|at| (file(at), why.to_owned())));
         }
         let losses = holdings.losses.all();
