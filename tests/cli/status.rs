@@ -156,3 +156,12 @@ fn a_promoted_standby_is_a_problem_until_a_sync_passes() {
     world.run(sync).with(0);
     world.run("status Article").with(0);
 }
+
+#[test]
+fn a_node_that_the_server_no_longer_lists_is_a_problem() {
+    let world = World::over(Default::default(), elysiactl::sandbox::Store::cluster(3));
+    world.run("status").with(0);
+    world.store().set_down(3, true);
+    let message = "nodes that are not healthy: node3";
+    assert_eq!(problem(&world, "", "server")["message"], message);
+}
