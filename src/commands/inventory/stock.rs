@@ -134,7 +134,9 @@ impl Stock {
             let choice = catalog::choose(&self.holdings, &entry.cluster);
             if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
                 self.check_newer(&choice, chosen, place)?;
-                passed_over(&choice, chosen, place, |_| false).inspect(|it| session.warn(it));
+                for warning in passed_over(&choice, chosen, place, |_| false) {
+                    session.warn(&warning);
+                }
             }
         }
         Ok(&self.listing.archives[place])
@@ -252,22 +254,33 @@ fn unreadable(listing: &Listing) -> Vec<Holding> {
     listing.unreadable.iter().filter_map(holding).collect()
 }
 
-/// The warning for an archive that is taken although there is a newer one. Those of another collection behind the same
+/// The warnings for an archive that is taken although there is a newer one, or a newer part. Those of another collection behind the same
 /// alias do not count if that `is_restored`, too.
 pub(super) fn passed_over(
     choice: &Choice<'_>,
     chosen: &Chosen<'_>,
     taken: usize,
     is_restored: impl Fn(&str) -> bool,
-) -> Option<String> {
+) -> Vec<String> {
     let (holdings, mut all) = (choice.holdings, choice.newer(chosen, Some(taken)));
     all.retain(|at| {
         let collection = &holdings.entry(*at).collection;
         collection == chosen.collection || !is_restored(collection)
     });
+    let (whole, parts): (Vec<usize>, Vec<usize>) = all
+        .iter()
+        .partition(|at| holdings.archives[**at].is_of_collection());
     let is_sound =
         |at: &&usize| holdings.archives[**at].is_usable() && !holdings.timeline.is_misdated(**at);
-    let place = *all.iter().find(is_sound).or(all.first())?;
+    let named = [whole.iter().find(is_sound).or(whole.first()), parts.first()];
+    named
+        .into_iter()
+        .flatten()
+        .map(|at| why_passed_over(holdings, taken, *at))
+        .collect()
+}
+
+fn why_passed_over(holdings: &Holdings, taken: usize, place: usize) -> String {
     let (file, newer) = (&holdings.entry(taken).file, &holdings.archives[place]);
     let why = match (newer.condition, newer.entry.half_filled_by()) {
         (Condition::Damaged | Condition::Unreadable, _) => "is damaged".to_owned(),
@@ -279,16 +292,13 @@ pub(super) fn passed_over(
         }
         _ if !newer.is_whole() => format!("holds only a part: {}", newer.entry.selection),
         _ => {
-            return Some(format!(
-                "`{file}` is used, although `{}` is newer",
-                newer.entry.file
-            ));
+            return format!("`{file}` is used, although `{}` is newer", newer.entry.file);
         }
     };
-    Some(format!(
+    format!(
         "`{file}` is used, because the newer `{}` {why}",
         newer.entry.file
-    ))
+    )
 }
 
 /// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.

@@ -386,6 +386,7 @@ fn the_last_complete_archive_of_each_collection_is_restored() {
         let both = restore("--latest --name-suffix Copy").with(0);
         let said = "`Article_full_20300101_000000` is incomplete";
         assert!(both.stderr.contains(said), "{both:#?}");
+        assert!(both.stderr.contains("holds only a part"), "{both:#?}");
         for name in ["Article", "Other"] {
             desk.world.assert_equal(name, &format!("{name}Copy"));
         }
