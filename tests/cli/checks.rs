@@ -109,7 +109,7 @@ fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
             .run(&format!("{check} --repair --resume --force"))
             .with(0);
         assert_says(&ended, "done: repair of `Article`: 50 objects");
-        assert_says(&ended, "mended 10 objects");
+        assert_says(&ended, "repaired 10 objects");
         assert_eq!(world.sandbox.count(PATCH.0, PATCH.1), 20);
         assert_eq!(holes(&world), [""; 0]);
         assert_eq!(world.store().dump("Article"), before);
@@ -198,7 +198,7 @@ fn what_cannot_be_mended_is_a_difference() {
     world.store().unindex_ids("Article", "", &[id]);
     pass_time(&world);
     let ended = world.run(REPAIR).with(13);
-    assert_says(&ended, "1 object could not be mended");
+    assert_says(&ended, "1 object could not be repaired");
     assert_says(&ended, &id.to_string());
 }
 

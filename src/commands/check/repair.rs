@@ -297,12 +297,12 @@ impl Verb for Repair<'_> {
 
 fn summary_of(report: &CheckReport) -> Summary {
     let mut notes = vec![format!(
-        "this attempt has mended {}",
+        "this attempt has repaired {}",
         counted(report.mended, "object")
     )];
     if report.unfindable > 0 {
         notes.push(format!(
-            "{} could not be mended; delete each by its id and write it again, or copy the collection to a new name; `col check --json` lists all ids",
+            "{} could not be repaired; delete each by its id and write it again, or copy the collection to a new name; `col check --json` lists all ids",
             counted(report.unfindable, "object")
         ));
     }

@@ -393,7 +393,7 @@ pub(super) fn kept(state: &State, tally: &Tally) -> String {
     }
     let done = counted_of(tally.accepted, state.total, "object");
     match state.spec.identity.kind {
-        _ if state.spec.identity.is_repair() => "what was mended so far".to_owned(),
+        _ if state.spec.identity.is_repair() => "what was repaired so far".to_owned(),
         JobKind::Backup => format!("{done} in the unfinished archive"),
         JobKind::Restore | JobKind::Copy => {
             format!("{done} in the target collection")
