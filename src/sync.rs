@@ -1,16 +1,18 @@
-//! Locks that stay usable after a panic, and the thread that renews a lease.
+//! Locks that stay usable after a panic, the thread that renews a lease, and the end of a runtime.
 //!
 //! After a panic under a lock, the standard library returns an error from every later lock call. In this program the
 //! data under a lock is consistent after each statement, so later callers can continue. The thread that panicked
 //! reports the panic.
 
 mod heartbeat;
+mod runtime;
 
 use std::sync::{MutexGuard, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
 use futures_util::future::BoxFuture;
 
 pub(crate) use heartbeat::Heartbeat;
+pub(crate) use runtime::shut_down;
 
 /// Hides the type of a future that many others await. The compiler would prove again for each caller that it can move
 /// between threads, which takes much of the time of a build.

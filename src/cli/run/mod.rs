@@ -216,7 +216,7 @@ fn run_line(
         .unwrap_or_else(Done::from);
     done.error = done.error.map(|error| screen.names.in_error(error));
     // Everything important is durable by now, so running tasks are dropped.
-    runtime.shutdown_timeout(Duration::from_millis(200));
+    crate::sync::shut_down(runtime);
     let rejects = run.rejects(&done.archives);
     let reports = screen.write_reports(done.error.as_ref());
     let code = screen.end(&Ending {

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;
 use std::thread;
@@ -168,15 +168,21 @@ fn repeated_while_silent(
     let (sender, results) = channel();
     let flush = || drop(sender.send(flush()));
     thread::scope(|scope| {
-        loop {
+        let mut threads = Vec::new();
+        let result = loop {
             let thread = thread::Builder::new().name("journal-flush".into());
             let started = thread.spawn_scoped(scope, flush);
-            started.doing(|| "cannot start a thread to write the journal".into())?;
+            threads.push(started.doing(|| "cannot start a thread to write the journal".into())?);
             if let Ok(result) = results.recv_timeout(patience) {
-                return result;
+                break result;
             }
             patience = patience.saturating_mul(2);
+        };
+        // Detaching a thread that is about to end can crash the process; see `sync/runtime.rs`.
+        for thread in threads {
+            thread.join().unwrap_or_else(|panic| resume_unwind(panic));
         }
+        result
     })
 }
 

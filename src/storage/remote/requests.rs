@@ -31,7 +31,7 @@ impl Drop for IoThread {
     fn drop(&mut self) {
         // The destructor of a runtime waits for its tasks, which is not allowed within a task.
         if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
+            crate::sync::shut_down(runtime);
         }
     }
 }

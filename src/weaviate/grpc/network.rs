@@ -52,7 +52,7 @@ impl Network {
             .spawn(move || {
                 // No message is ever sent: the wait ends when the sender is dropped.
                 let _ = runtime.block_on(is_over);
-                runtime.shutdown_background();
+                crate::sync::shut_down(runtime);
             })
             .doing(doing)?;
         Ok(Network {

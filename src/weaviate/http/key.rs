@@ -94,9 +94,14 @@ impl RenewableKey {
         if self.current().as_deref() == refused {
             let (sender, answer) = tokio::sync::oneshot::channel();
             // Not a task of the runtime, which would wait at its end for a command that hangs.
-            let _ = std::thread::Builder::new().spawn(move || drop(sender.send(source())));
+            let thread = std::thread::Builder::new().spawn(move || drop(sender.send(source())));
             // A file may be empty while it is being written, and a provider may be away.
-            if let Ok(Ok(Some(new))) = tokio::time::timeout(LONGEST_RENEWAL, answer).await {
+            let answer = tokio::time::timeout(LONGEST_RENEWAL, answer).await;
+            if let (Ok(thread), Ok(_)) = (thread, &answer) {
+                // Detaching a thread that is about to end can crash the process; see `sync/runtime.rs`.
+                let _ = thread.join();
+            }
+            if let Ok(Ok(Some(new))) = answer {
                 *self.current.lock() = Some(new);
             }
         }

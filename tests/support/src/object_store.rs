@@ -251,7 +251,9 @@ impl ObjectStore {
 impl Drop for ObjectStore {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
+            // A task must not wait for a runtime, and `shutdown_background` can crash; see `src/sync/runtime.rs`.
+            let end = move || runtime.shutdown_timeout(Duration::from_secs(10));
+            std::thread::spawn(end).join().unwrap();
         }
     }
 }

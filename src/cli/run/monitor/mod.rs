@@ -131,7 +131,7 @@ impl Monitor {
             }
         }
         // A process that the hook has left behind may hold its output open.
-        runtime.shutdown_background();
+        crate::sync::shut_down(runtime);
     }
 }
 
