@@ -1,52 +1,47 @@
 //! elysiactl: backup, restore, clear, copy and verify of Weaviate collections that survive any interruption.
 //!
-//! **Programs that use this library start at [`api`].** The other modules stay compatible, but are the inside of the
-//! program.
-//!
-//! Backup, restore, clear and copy share one engine, which moves batches from a source to a sink. A job is a set of
-//! lanes. The batches of a lane follow each other; only different lanes run in parallel. The position of a lane is
-//! stored in the journal and nowhere else: a source answers "which objects come after this cursor?", so a retry and a
-//! resume are the same call. A receipt is recorded after every batch. Before a batch whose effect could be confused
-//! with that of another program, an intent is recorded too. The committer alone writes to the journal. The engine
-//! reports its progress as events, and listeners print them.
-//!
-//! Imports go down the floors, never up:
-//!
-//! | floor | rooms |
-//! |---|---|
-//! | 8 | `compat` |
-//! | 7 | `cli` |
-//! | 6 | `api` |
-//! | 5 | `commands`, `sandbox` |
-//! | 4 | `engine`, `archive`, `catalog` |
-//! | 3 | `journal`, `weaviate`, `format` (none knows another) |
-//! | 2 | `pipe`, `event`, `storage` |
-//! | 1 | `job`, `retry`, `disk` |
-//! | 0 | `model`, `error`, `count`, `sync` |
+//! **Programs that use this library start at [`api`].** The modules [`error`], [`event`], [`job`] and [`model`] hold
+//! the types that it returns. The other public modules are the inside of the program. They stay compatible, but are
+//! hidden here. `ARCHITECTURE.md` in the repository describes them.
 
 // The nested futures of a job come close to the default of 128.
 #![recursion_limit = "256"]
 
 pub mod api;
+#[cfg_attr(doc, doc(hidden))]
 pub mod archive;
+#[cfg_attr(doc, doc(hidden))]
 pub mod catalog;
+#[cfg_attr(doc, doc(hidden))]
 pub mod cli;
+#[cfg_attr(doc, doc(hidden))]
 pub mod commands;
 mod compat;
+#[cfg_attr(doc, doc(hidden))]
 pub mod count;
+#[cfg_attr(doc, doc(hidden))]
 pub mod disk;
+#[cfg_attr(doc, doc(hidden))]
 pub mod engine;
 pub mod error;
 pub mod event;
+#[cfg_attr(doc, doc(hidden))]
 pub mod format;
 #[cfg(test)]
 mod fuzz;
 pub mod job;
+#[cfg_attr(doc, doc(hidden))]
 pub mod journal;
 pub mod model;
+#[cfg_attr(doc, doc(hidden))]
 pub mod pipe;
+#[cfg_attr(doc, doc(hidden))]
 pub mod retry;
+#[cfg_attr(doc, doc(hidden))]
 pub mod sandbox;
+#[cfg_attr(doc, doc(hidden))]
 pub mod storage;
+#[cfg_attr(doc, doc(hidden))]
 pub mod sync;
+#[cfg_attr(doc, doc(hidden))]
 pub mod weaviate;

@@ -15,6 +15,7 @@ pub mod render;
 mod report;
 mod run;
 pub mod screen;
+mod wrap;
 
 pub use crate::compat::args;
 pub use run::run;

@@ -4,11 +4,13 @@
 //! except a closed pipe, which means that the reader needs no more.
 
 use std::io::{ErrorKind, Write};
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
+use crate::cli::wrap::wrapped;
 use crate::error::{IoContext, Result};
 use crate::sync::Mutex;
 
@@ -89,22 +91,42 @@ impl Paint {
 pub struct Out {
     writer: Arc<Mutex<dyn Write + Send>>,
     paint: Paint,
+    /// The columns of its terminal, if it is one.
+    width: Option<usize>,
 }
 
 impl Out {
     /// Writes to `writer`; a test may keep a handle to it.
     pub fn new(writer: Arc<Mutex<dyn Write + Send>>, paint: Paint) -> Self {
-        Out { writer, paint }
+        Out {
+            writer,
+            paint,
+            width: None,
+        }
     }
 
     /// The process's standard output.
     pub fn stdout(paint: Paint) -> Self {
-        Out::new(Arc::new(Mutex::new(std::io::stdout())), paint)
+        Out::of_process(std::io::stdout(), paint)
     }
 
     /// The process's standard error.
     pub fn stderr(paint: Paint) -> Self {
-        Out::new(Arc::new(Mutex::new(std::io::stderr())), paint)
+        Out::of_process(std::io::stderr(), paint)
+    }
+
+    fn of_process(stream: impl Write + AsFd + Send + 'static, paint: Paint) -> Self {
+        let size = rustix::termios::tcgetwinsize(&stream);
+        Out {
+            width: size.ok().map(|it| usize::from(it.ws_col)),
+            ..Out::new(Arc::new(Mutex::new(stream)), paint)
+        }
+    }
+
+    /// Human text as [`Out::line`] writes it: on a terminal, long lines are broken between words.
+    pub(super) fn fitted(&self, text: &str) -> String {
+        self.width
+            .map_or_else(|| text.to_owned(), |it| wrapped(text, it))
     }
 
     /// The colours of this stream.
@@ -114,7 +136,7 @@ impl Out {
 
     /// Writes a line of human text. Failures are ignored.
     pub fn line(&self, text: &str) {
-        let _ = self.write(&format!("{text}\n"));
+        let _ = self.write(&(self.fitted(text) + "\n"));
     }
 
     /// Writes human text without a line end, such as a question.

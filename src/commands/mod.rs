@@ -52,9 +52,8 @@ pub(crate) use driver::partitioned::{
 };
 pub(crate) use inventory::{
     ArchiveChoice, CheckedCollection, CheckedScope, ChosenArchives, ListedRun, Remains,
-    RestorePoint, SAME_COMMAND, SAME_SERVER, Shrinkage, check_collections, choose_archives,
-    list_drills, list_runs, minute, plan_retirement, quoted, replace_archives,
-    warn_of_losses_before,
+    RestorePoint, SAME_COMMAND, SAME_SERVER, check_collections, choose_archives, list_drills,
+    list_runs, minute, plan_retirement, quoted, replace_archives, warn_of_losses_before,
 };
 pub use inventory::{
     Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,

@@ -11,8 +11,8 @@ use crate::retry::watch_for_suspends;
 const NICE: i32 = 5;
 
 /// Threads that a run starts in addition to those of the runtime: committer, journal, lease, connections, DNS
-/// lookups, metrics, progress, clock.
-const OTHER_THREADS: usize = 14;
+/// lookups, metrics, progress, lines, clock.
+const OTHER_THREADS: usize = 15;
 
 type Work = Box<dyn FnOnce() + Send>;
 

@@ -281,7 +281,14 @@ fn messages_name_what_happens_and_say_it_once() {
     let said = world.run("col restore odd.json --name Copy").with(3).stderr;
     assert_eq!(said.matches("has 2 dimensions").count(), 1, "{said}");
     assert_eq!(said.matches("rejects.jsonl").count(), 1, "{said}");
-    assert!(said.contains("check the archive of `Article`\n"), "{said}");
+    let said = world
+        .run("col restore odd.json --name Other -v")
+        .with(3)
+        .stderr;
+    assert!(
+        said.contains("checking the archive of `Article`\n"),
+        "{said}"
+    );
 
     let said = world.run("col rm Copy --force").with(0).stderr;
     assert!(

@@ -67,9 +67,9 @@ fn small_and_large_data_are_backed_up_and_restored_completely() {
 #[test]
 fn progress_is_printed_as_plain_lines_in_a_pipe() {
     let world = World::with(25);
-    let ended = world.run("col backup Article -o out").with(0);
+    let ended = world.run("col backup Article -o out -v").with(0);
     let lines: Vec<&str> = ended.stderr.lines().collect();
-    assert_eq!(lines[0], "started: backup of `Article`, 25 objects");
+    assert!(lines.contains(&"started: backup of `Article`, 25 objects"));
     assert!(
         lines[lines.len() - 1].starts_with("done: backup of `Article`: 25 objects, "),
         "{ended:#?}"

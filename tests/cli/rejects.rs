@@ -181,3 +181,19 @@ fn wrong_uses_are_refused() {
         assert!(ended.stderr.contains(expected), "{words}: {ended:#?}");
     }
 }
+
+#[test]
+fn an_unreadable_object_among_the_first_does_not_stop_a_backup_over_grpc() {
+    for at in [0, 7] {
+        let world = World::with(60).over_grpc();
+        let id = world.store().dump("Article")[at].id;
+        world.sandbox.faults().make_unreadable(id);
+        let ended = world
+            .run("col backup Article -o out --retry-for 20s")
+            .with(3);
+        assert!(
+            ended.stderr.contains("59 objects, 1 rejected"),
+            "{ended:#?}"
+        );
+    }
+}

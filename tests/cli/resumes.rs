@@ -321,12 +321,9 @@ fn a_backup_with_other_options_does_not_change_an_interrupted_run() {
             .run(&format!("col backup Night* -o out {mistake}"))
             .with(8);
         std::fs::remove_file(world.at("job.prom")).unwrap();
-        let ended = paste(&world, &ended, "elysiactl jobs resume").with(0);
-        assert_eq!(
-            ended.stderr.matches("compare objects").count(),
-            3,
-            "{ended:#?}"
-        );
+        paste(&world, &ended, "elysiactl jobs resume").with(0);
+        let listed = world.run("backups ls --from out").with(0).stdout;
+        assert_eq!(listed.matches("verified").count(), 3, "{listed}");
         assert!(world.path().join("job.prom").exists());
         assert_eq!(
             world
@@ -395,11 +392,11 @@ fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_unfini
     let world = three_collections();
     let words = "col backup NightB -o out --batch-size 10 --workers 1";
     interrupted(&world, "NightB", world.command(words));
-    let ended = world.run("col backup Night* -o out --verify").with(8);
+    let ended = world.run("col backup Night* -o out --verify -v").with(8);
     for words in [
         "(`NightB`); finished: NightA, NightC\n",
-        "verify the archive of `NightA`\n",
-        "compare objects of `NightC`\n",
+        "verifying the archive of `NightA`\n",
+        "comparing objects of `NightC`\n",
     ] {
         assert!(ended.stderr.contains(words), "{words}: {ended:#?}");
     }

@@ -1,6 +1,6 @@
 """Prints a program that uses the whole public library of a release: library.py RUSTDOC_JSON [EARLIER.rs].
 
-The JSON has format 57. What the program of an earlier release has word for word is left out.
+The JSON has format 57, and is made with --document-hidden-items. What the program of an earlier release has word for word is left out.
 
 It names every path, calls every function with its types, builds every struct, matches every enum, implements every
 trait, and requires the traits of every type without type parameters. It is only compiled.

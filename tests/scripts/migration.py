@@ -18,7 +18,7 @@ from server import Server, arguments
 OLD, NEW, ALIAS = (f"ElysiactlLiveMove{name}" for name in ["Old", "New", ""])
 WRITERS = 4
 # The line after which each run is killed, and the seconds in between.
-KILLS = [("started:", 2), ("resumed:", 2), ("resumed:", 2), ("copy what was changed", 0.5), ("are blocked now", 0.1)]
+KILLS = [("started:", 2), ("resumed:", 2), ("resumed:", 2), ("copying what was changed", 0.5), ("are blocked now", 0.1)]
 
 
 def content(version):
@@ -93,7 +93,7 @@ def main():
         writers = [pool.submit(write, server, keys[at::WRITERS], args.rate / WRITERS, stop) for at in range(WRITERS)]
         flags = f"--catch-up --block-writes --switch-alias {ALIAS} --resume --force --url {args.url} --grpc-url {args.grpc_url}"
         try:
-            copy([args.program, "col", "copy", OLD, NEW, "--state-dir", state, *flags.split()])
+            copy([args.program, "col", "copy", OLD, NEW, "-v", "--state-dir", state, *flags.split()])
             time.sleep(1)
         finally:
             stop.set()

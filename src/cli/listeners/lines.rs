@@ -1,15 +1,18 @@
-//! Plain lines for a pipe or a file: stages, problems, and the progress every ten seconds.
+//! Plain lines for a pipe or a file: a line for each job, problems, a total, and the progress of whatever takes long.
 
+use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::cli::listeners::total::Total;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState, Slots};
 use crate::cli::output::{Clock, Out};
 use crate::count::counted;
 use crate::error::Result;
 use crate::event::{Event, Reporter};
-use crate::sync::Mutex;
+use crate::sync::{Heartbeat, Mutex};
 
-/// The minimum time between two progress lines.
+/// The minimum time between two progress lines. Without `-v`, a job or a stage that ends sooner is not announced.
 const STATUS_EVERY: Duration = Duration::from_secs(10);
 
 /// A listener that writes plain lines.
@@ -18,13 +21,18 @@ pub struct Lines {
     clock: Clock,
     detail: Detail,
     shows_progress: bool,
-    state: Mutex<Slots<Progress>>,
+    state: Arc<Mutex<Slots<Progress>>>,
+    total: Mutex<Total>,
+    /// Announces what takes long without an event, such as a wait.
+    ticks: Mutex<Option<Heartbeat>>,
 }
 
 #[derive(Default)]
 struct Progress {
     run: RunState,
     last_status: Duration,
+    /// The line about the current job or stage and the time of its start, while nothing about it was printed.
+    unannounced: Option<(String, Duration)>,
 }
 
 impl Lines {
@@ -39,29 +47,58 @@ impl Lines {
             clock,
             detail,
             shows_progress,
-            state: Mutex::default(),
+            state: Arc::default(),
+            total: Mutex::default(),
+            ticks: Mutex::default(),
         }
     }
 
     fn progress(&self, event: &Event<'_>, state: &mut Progress, now: Duration) -> Option<String> {
-        let Progress { run, last_status } = state;
-        match event {
+        let run = &state.run;
+        let begun = match event {
             Event::Started { .. } => {
-                *last_status = now;
+                state.last_status = now;
                 (!run.is_resumed).then(|| started(run))
             }
             Event::Stage { .. } => Some(run.heading()),
-            Event::Committed { .. } | Event::Compared { .. }
-                if now.saturating_sub(*last_status) >= STATUS_EVERY =>
-            {
-                *last_status = now;
-                Some(format!(
-                    "{}: {}",
-                    run.heading(),
-                    self.detail.progress(run, now)
-                ))
+            Event::Committed { .. } | Event::Compared { .. } => {
+                state.unannounced = None;
+                if now.saturating_sub(state.last_status) < STATUS_EVERY {
+                    return None;
+                }
+                state.last_status = now;
+                let progress = self.detail.progress(run, now);
+                return Some(format!("{}: {progress}", run.heading()));
             }
-            _ => None,
+            Event::Finished { .. } => None,
+            _ => return None,
+        };
+        if self.detail.verbosity > 0 {
+            return begun;
+        }
+        state.unannounced = begun.map(|line| (line, now));
+        None
+    }
+
+    fn start_ticks(&self) {
+        let mut ticks = self.ticks.lock();
+        if ticks.is_none() {
+            let (out, clock, state) = (self.out.clone(), self.clock.clone(), self.state.clone());
+            let tick = move || {
+                announce_long(&out, &state, clock.elapsed());
+                ControlFlow::Continue(())
+            };
+            // Without a thread, only these announcements are missing.
+            *ticks = Heartbeat::start("lines", STATUS_EVERY / 10, tick).ok();
+        }
+    }
+}
+
+fn announce_long(out: &Out, state: &Mutex<Slots<Progress>>, now: Duration) {
+    for slot in state.lock().all() {
+        let is_long = |it: &mut (String, Duration)| now.saturating_sub(it.1) >= STATUS_EVERY;
+        if let Some((line, _)) = slot.unannounced.take_if(is_long) {
+            out.line(&line);
         }
     }
 }
@@ -76,6 +113,10 @@ fn started(run: &RunState) -> String {
 impl Reporter for Lines {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
+        if self.shows_progress && matches!(event, Event::Started { .. } | Event::Stage { .. }) {
+            self.start_ticks();
+        }
+        self.total.lock().update(event);
         let mut slots = self.state.lock();
         let state = slots.of(event);
         state.run.update(event, now);
@@ -92,6 +133,10 @@ impl Reporter for Lines {
 
 impl Listener for Lines {
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
+        drop(self.ticks.lock().take());
+        if let Some(line) = self.total.lock().line(self.clock.elapsed()) {
+            self.out.line(&line);
+        }
         let state = self.state.lock();
         for line in self.detail.final_lines(ending, &state.current().run) {
             self.out.line(&line);
@@ -131,7 +176,7 @@ mod tests {
         }
         assert_eq!(
             captured.text(),
-            "compare objects\ncompare objects: 10%  10,000/100,000  1,000/s  about 1m 30s left\n"
+            "comparing objects: 10%  10,000/100,000  1,000/s  about 1m 30s left\n"
         );
     }
 
@@ -148,7 +193,7 @@ mod tests {
                 lines.event(&Event::Compared { objects, total });
             }
         }
-        let expected = "search\nsearch: 10,000 objects  1,000/s\ncompare\ncompare: 10%  10,000/100,000  1,000/s  about 1m 30s left\n";
+        let expected = "searching: 10,000 objects  1,000/s\ncomparing: 10%  10,000/100,000  1,000/s  about 1m 30s left\n";
         assert!(captured.text().ends_with(expected), "{}", captured.text());
     }
 
@@ -174,14 +219,34 @@ mod tests {
             .unwrap();
         assert_eq!(
             captured.text(),
-            "started: backup of `Article`, 120,000 objects\n\
-             read the definition\n\
-             backup of `Article`: 41%  50,000/120,000  5,000/s  about 14s left\n\
+            "backup of `Article`: 41%  50,000/120,000  5,000/s  about 14s left\n\
              backup of `Article`: 83%  100,000/120,000  5,000/s  about 4s left\n\
              retry: read a page: cannot reach Weaviate: connection refused; attempt 3 in 2s\n\
              warning: gRPC is not reachable at localhost:50051; REST is used\n\
              note: 2 objects were added meanwhile\n\
              done: backup of `Article`: 120,000 objects, 1.2 GB, 24s\n"
+        );
+    }
+
+    #[test]
+    fn only_a_stage_that_takes_long_is_announced_and_several_jobs_have_a_total() {
+        let (lines, captured, hands) = lines(0);
+        for (seconds, code) in [(9, 0), (10, 3)] {
+            start(&lines, Some(100), 0);
+            let doing = "wait for the index";
+            lines.event(&Event::Stage { doing });
+            hands.forward(Duration::from_secs(seconds));
+            announce_long(&lines.out, &lines.state, hands.clock().elapsed());
+            finish(&lines, code, 100);
+        }
+        let ending = Ending::with_code(crate::cli::exit::ExitCode(3), &[]);
+        lines.end(&ending).unwrap();
+        assert_eq!(
+            captured.text(),
+            "done: backup of `Article`: 100 objects, 1.0 MB, 9s\n\
+             waiting for the index\n\
+             incomplete: backup of `Article`: 100 objects, 1.0 MB, 10s\n\
+             total: 1 job done, 1 incomplete or different, 200 objects, 2.0 MB, 19s\n"
         );
     }
 

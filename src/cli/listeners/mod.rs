@@ -3,6 +3,7 @@
 //! Every listener keeps its own [`RunState`]. Only committed objects are shown as done. A run ends with exactly one
 //! [`Ending`], even if it fails before a job starts.
 
+mod activity;
 mod json;
 mod lines;
 mod log;
@@ -13,6 +14,7 @@ mod run_state;
 mod shapes;
 mod slots;
 mod terminal;
+mod total;
 mod words;
 
 pub use json::JsonLines;

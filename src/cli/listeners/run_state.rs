@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crate::cli::listeners::activity::activity;
 use crate::event::{Event, Load};
 use crate::job::{Identity, JobId, JobKind, Summary, Tally};
 
@@ -217,7 +218,7 @@ impl RunState {
     /// The current activity: the stage, or for example "backup of `Article`".
     pub fn heading(&self) -> String {
         match (&self.doing, self.kind) {
-            (Some(doing), _) => crate::cli::render::clean(doing),
+            (Some(doing), _) => activity(&crate::cli::render::clean(doing)),
             (None, Some(kind)) => format!("{} of `{}`", self.noun(kind), self.subject),
             (None, None) => String::new(),
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
+use crate::cli::listeners::total::Total;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState};
 use crate::cli::output::{Clock, Out};
 use crate::error::Result;
@@ -21,6 +22,7 @@ pub struct Terminal {
     bar: Mutex<Option<ProgressBar>>,
     // The bar reads it while it draws, so it must not be locked while a method of the bar is called.
     run: Arc<Mutex<RunState>>,
+    total: Mutex<Total>,
     clock: Clock,
     detail: Detail,
     drawing: Drawing,
@@ -53,6 +55,7 @@ impl Terminal {
             out,
             bar: Mutex::default(),
             run: Arc::default(),
+            total: Mutex::default(),
             clock,
             detail,
             drawing,
@@ -72,7 +75,7 @@ impl Terminal {
         let has_bar = self.bar().is_some();
         for line in lines {
             match has_bar {
-                true => _ = self.screen.println(line),
+                true => _ = self.screen.println(self.out.fitted(line)),
                 false => self.out.line(line),
             }
         }
@@ -147,6 +150,7 @@ fn read(run: &Mutex<RunState>) -> MutexGuard<'_, RunState> {
 impl Reporter for Terminal {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
+        self.total.lock().update(event);
         let (lines, done, new_total) = {
             let mut run = self.run_state();
             let before = run.shown().total;
@@ -183,6 +187,7 @@ impl Listener for Terminal {
 
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         self.clear();
+        self.print(self.total.lock().line(self.clock.elapsed()).as_slice());
         let final_lines = self.detail.final_lines(ending, &self.run_state());
         self.print(&final_lines);
         Ok(())
@@ -290,7 +295,7 @@ mod tests {
         terminal.event(&Event::Stage {
             doing: "seal the archive",
         });
-        assert!(drawn(&terminal, &screen).contains("seal the archive  5,000 objects"));
+        assert!(drawn(&terminal, &screen).contains("sealing the archive  5,000 objects"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::event::Event;
 /// The amount of output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Detail {
-    /// The number of `-v`: 1 adds plans and splits, 2 adds every batch.
+    /// The number of `-v`: 1 adds plans, every stage and splits, 2 adds every batch.
     pub verbosity: u8,
     /// The colours of the labels.
     pub paint: Paint,

@@ -14,10 +14,12 @@ use crate::cli::run::connect::Connected;
 use crate::cli::run::surroundings::Surroundings;
 use crate::cli::run::{Done, Run};
 use crate::cli::screen::{Screen, Slot};
+use crate::commands::SAME_COMMAND;
 use crate::commands::request::{Access, Needs};
 use crate::commands::run::Caller;
 use crate::commands::session::question::Confirm;
 use crate::commands::{Running, Server, Servers, Session, outline_at};
+use crate::count::counted;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
@@ -210,6 +212,17 @@ impl Asker {
         .await
     }
 
+    async fn agree_to_empty(&self, plan: &Plan, flags: &[String]) -> Result<()> {
+        let collections = counted(flags.len() as u64, "collection");
+        let question = format!("{collections} will be restored without objects.");
+        let hint = format!(
+            "to take the last archives with objects, run `{SAME_COMMAND} {}`; pass --force to restore the empty ones",
+            flags.join(" ")
+        );
+        let answer = self.agree(plan, question, "--force").await;
+        answer.map_err(|error| error.with_hint(hint))
+    }
+
     /// `waits` is false if the answer was given in advance.
     async fn ask(
         &self,
@@ -240,6 +253,7 @@ impl Confirm for Asker {
             Risk::DataLoss(name) => Box::pin(self.destroy(plan, name.as_str())),
             Risk::Cost(cost) => Box::pin(self.agree(plan, format!("{cost}."), "--revectorize")),
             Risk::FlatObjects(text) => Box::pin(self.agree(plan, format!("{text}."), "--flat")),
+            Risk::EmptyArchives(flags) => Box::pin(self.agree_to_empty(plan, flags)),
         }
     }
 

@@ -16,13 +16,9 @@ use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, renames};
 use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::clear::BackupFirst;
 use crate::commands::request::LeftOut;
-use crate::commands::{
-    self, ChosenArchives, Reshape, RestoreOperation, SAME_COMMAND, Session, Shrinkage, apart,
-    minute, quoted,
-};
-use crate::count::counted;
+use crate::commands::{self, ChosenArchives, Reshape, RestoreOperation, Session, apart};
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::event::{Event, Plan, Reporter as _};
+use crate::event::{Event, Reporter as _};
 use crate::model::{CollectionName, Definition, Renames};
 use crate::storage::{hurried, read_small_text};
 use crate::weaviate::with_names;
@@ -109,10 +105,19 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     let mut place = 0..;
     requests.retain(|_| place.next().is_none_or(|place| !dropped.contains(&place)));
-    if args.choice.is_by_collection() {
-        confirm_empty(run, &session, args, &chosen.emptied).await?;
-    } else {
+    if !args.choice.is_by_collection() {
         warn_of_losses(&session, &requests).await?;
+    } else if !args.force && (args.choice.run.is_some() || args.choice.at.is_some()) {
+        for request in &mut requests {
+            let name = request
+                .opened
+                .as_ref()
+                .map(|it| it.header().collection.as_str());
+            let mut losses = chosen.emptied.iter();
+            request.emptied = losses
+                .find(|it| name == Some(&it.later.collection))
+                .cloned();
+        }
     }
     run.carry_out(&session, &ends, request_of(run, args, requests, left_out)?)
         .await
@@ -307,42 +312,6 @@ async fn warn_of_losses(session: &Session, requests: &[RestoreOptions]) -> Resul
         Ok(())
     })
     .await
-}
-
-/// `--run` and `--at` ask before they restore an archive that a loss has left empty.
-async fn confirm_empty(
-    run: &Run,
-    session: &Session,
-    args: &RestoreArgs,
-    empty: &[Shrinkage],
-) -> Result<()> {
-    let flags = &args.choice;
-    let is_confirmed = args.force || args.dry_run || args.skip_data;
-    if empty.is_empty() || is_confirmed || flags.run.is_none() && flags.at.is_none() {
-        return Ok(());
-    }
-    let (mut plan, mut earlier_flags) = (Plan::new("restore empty archives"), String::new());
-    for Shrinkage { later, earlier } in empty {
-        let count = counted(earlier.object_count, "object");
-        plan.words(
-            &later.collection,
-            format!("0 objects; {count} on {}", minute(earlier.timestamp)),
-        );
-        earlier_flags += &format!(" --use-archive {}", quoted(&earlier.file));
-    }
-    let question = format!(
-        "{} will be restored without objects.",
-        counted(empty.len() as u64, "collection")
-    );
-    let answer = run
-        .asker(session, false, &[])
-        .agree(&plan, question, "--force")
-        .await;
-    answer.map_err(|error| {
-        error.with_hint(format!(
-            "to take the last archives with objects, run `{SAME_COMMAND}{earlier_flags}`; pass --force to restore the empty ones"
-        ))
-    })
 }
 
 /// The name of an archived collection, and what is asked for.

@@ -1,6 +1,8 @@
 //! Chooses the listeners of a run by its flags, and prints the result at the end.
 
+mod failures;
 mod names;
+mod plans;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -16,14 +18,16 @@ use crate::cli::listeners::{
     Drawing, Ending, JsonLines, Lines, Listener, Log, Metrics, Quiet, Slots, Terminal,
 };
 use crate::cli::output::{Clock, Out};
-use crate::cli::render::{clean, print_archive, render_error, render_plan};
+use crate::cli::render::{clean, print_archive, render_error};
 use crate::cli::report::Recorder;
 use crate::error::{Error, Result};
 use crate::event::{Event, Plan, Reporter};
 use crate::job::{JobId, Summary};
 use crate::journal::StateDir;
 use crate::sync::Mutex;
+use failures::Failures;
 use names::Names;
+use plans::render_plans;
 pub use streams::{Settings, Streams};
 
 /// All listeners of a run.
@@ -45,6 +49,9 @@ pub struct Screen {
     origins: Mutex<BTreeMap<String, String>>,
     /// The warnings so far.
     warnings: Mutex<BTreeSet<String>>,
+    failures: Mutex<Failures>,
+    /// The plans of a dry run that were not printed yet.
+    plans: Mutex<Vec<Plan>>,
     /// Records the events for `--report`.
     recorder: OnceLock<Recorder>,
     /// What is printed instead of the paths of some files.
@@ -88,6 +95,8 @@ impl Screen {
             with_rejects: Mutex::default(),
             origins: Mutex::default(),
             warnings: Mutex::default(),
+            failures: Mutex::default(),
+            plans: Mutex::default(),
             recorder: OnceLock::new(),
             names: Names::default(),
         })
@@ -191,13 +200,13 @@ impl Screen {
 
     /// A table on standard output, for people.
     pub fn table(&self, text: &str) -> Result<()> {
-        self.people.clear();
+        self.clear();
         self.stdout.data(text)
     }
 
     /// Prints data on standard output: `text`, or with `--json` a line of this type with these members.
     pub fn data_of(&self, kind: &str, text: impl FnOnce() -> String, members: Value) -> Result<()> {
-        self.people.clear();
+        self.clear();
         match (&self.machine, members) {
             (Some(machine), Value::Object(members)) => machine.data(kind, members),
             (Some(machine), value) => machine.data(
@@ -210,13 +219,17 @@ impl Screen {
 
     /// The stream for human text, such as a question. Clears the progress bar first.
     pub fn stderr(&self) -> &Out {
-        self.people.clear();
+        self.clear();
         &self.stderr
     }
 
-    /// Clears the progress bar.
+    /// Clears the progress bar, and prints the plans that were held back.
     pub fn clear(&self) {
         self.people.clear();
+        let plans = std::mem::take(&mut *self.plans.lock());
+        for line in render_plans(&plans, self.stdout.paint()) {
+            self.stdout.line(&line);
+        }
     }
 
     /// The jobs of this run with rejected objects.
@@ -228,11 +241,16 @@ impl Screen {
     /// archives. Returns the exit code of the process: that of the run, or 1 if a successful run cannot write its
     /// result.
     pub fn end(&self, ending: &Ending<'_>) -> ExitCode {
+        self.clear();
         for other in self.silent_listeners() {
             // What others do not learn does not change the result of the run.
             if let Err(error) = other.end(ending) {
                 self.event(&Event::Warning(&error.to_string()));
             }
+        }
+        let failed = self.failures.lock().end(ending.error);
+        if let Some(warning) = failed {
+            self.people.event(&Event::Warning(&warning));
         }
         // Neither can fail: both are best effort.
         let _ = self.people.end(ending);
@@ -322,7 +340,7 @@ impl Reporter for Screen {
                 // Several steps of a run may notice the same.
                 let is_new = self.warnings.lock().insert((*message).to_owned());
                 if is_new {
-                    self.tell(&Event::Warning(&self.names.in_text(message)));
+                    self.tell_warning(&self.names.in_text(message));
                 }
             }
             Event::Note(message) => self.tell(&Event::Note(&self.names.in_text(message))),
@@ -349,9 +367,20 @@ impl Screen {
         }
         // The plan is the result of a dry run and is printed once.
         if self.machine.is_none() {
-            self.stdout.line(&render_plan(plan, self.stdout.paint()));
+            self.plans.lock().push(plan.clone());
+            if self.settings.verbosity > 0 {
+                self.clear();
+            }
         }
         self.tell_machines(&Event::Planned(plan));
+    }
+
+    fn tell_warning(&self, warning: &str) {
+        let now = self.failures.lock().add(warning);
+        if let Some(warning) = now {
+            self.people.event(&Event::Warning(&warning));
+        }
+        self.tell_machines(&Event::Warning(warning));
     }
 
     fn tell(&self, event: &Event<'_>) {

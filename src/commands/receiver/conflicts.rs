@@ -200,6 +200,8 @@ pub(in crate::commands) struct FoundConflicts {
     overwritten: u64,
     /// They differ and were not changed.
     pub kept: u64,
+    /// They and the new ones.
+    accepted: u64,
 }
 
 impl FoundConflicts {
@@ -210,6 +212,7 @@ impl FoundConflicts {
         };
         let mut found = FoundConflicts::default();
         for receipt in job.receipts.iter().filter(is_its) {
+            found.accepted += u64::from(receipt.accepted);
             found.equal += u64::from(receipt.conflicts.equal);
             found.overwritten += u64::from(receipt.conflicts.overwritten);
             found.kept += u64::from(receipt.conflicts.kept);
@@ -219,12 +222,14 @@ impl FoundConflicts {
 
     /// Their numbers; `None` if there were none.
     pub fn sentence(&self) -> Option<String> {
-        (self.equal + self.overwritten + self.kept > 0).then(|| {
+        let existing = self.equal + self.overwritten + self.kept;
+        (existing > 0).then(|| {
             format!(
-                "existing objects: {} equal (not written again), {} overwritten, {} kept",
+                "existing objects: {} equal (not written again), {} overwritten, {} kept; {} added",
                 grouped(self.equal),
                 grouped(self.overwritten),
-                grouped(self.kept)
+                grouped(self.kept),
+                crate::count::counted(self.accepted.saturating_sub(existing), "object")
             )
         })
     }

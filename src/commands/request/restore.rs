@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnOptions, Reading, Told};
+use crate::commands::inventory::Shrinkage;
 use crate::commands::receiver::Reshape;
 use crate::commands::request::backup::EncryptTo;
 use crate::commands::session::subset::Subset;
@@ -72,6 +73,9 @@ pub struct RestoreOptions {
     /// True if the merge goes into a collection that was found empty, so that nobody has to confirm it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fills: bool,
+    /// Set if a loss has left the archive empty, and the user is to be asked about that.
+    #[serde(skip)]
+    pub(crate) emptied: Option<Shrinkage>,
     /// Send only these rejected objects of an earlier job.
     #[serde(skip)]
     pub(crate) retry: Option<Retry>,
@@ -122,6 +126,7 @@ impl RestoreOptions {
             moved_aliases: Vec::new(),
             everything: None,
             fills: false,
+            emptied: None,
             retry: None,
             opened: None,
         }

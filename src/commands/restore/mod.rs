@@ -527,7 +527,8 @@ impl Operation for RestoreOperation<'_> {
         if self.is_retry() {
             return Ok(Vec::new());
         }
-        let mut all = questions::merge_questions(self.session, group, earlier).await?;
+        let mut all = Vec::from_iter(questions::empty_question(group, earlier));
+        all.extend(questions::merge_questions(self.session, group, earlier).await?);
         all.extend(questions::switch_questions(group, earlier));
         all.extend(questions::cost_questions(self.session, group, earlier).await?);
         Ok(all)

@@ -1,7 +1,8 @@
 //! What the user must confirm before a restore: a merge into a collection with data, vectors that the server would
-//! compute, and objects without `properties`.
+//! compute, archives that a loss has left empty, and objects without `properties`.
 
 use crate::commands::earlier::Earlier;
+use crate::commands::inventory::{Shrinkage, minute, quoted};
 use crate::commands::live::lookup;
 use crate::commands::receiver::{NewModel, reads_references};
 use crate::commands::restore::plan::plan;
@@ -10,6 +11,7 @@ use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
 use crate::weaviate::Collection;
 
 /// One question for each collection in which a merge may overwrite data.
@@ -36,6 +38,23 @@ pub(in crate::commands) async fn merge_questions(
         }
     }
     Ok(questions)
+}
+
+/// One question for all archives that a loss has left empty.
+pub(super) fn empty_question(group: &[ArchivePlan], earlier: Option<&Earlier>) -> Option<Question> {
+    let (mut plan, mut flags) = (Plan::new("restore empty archives"), Vec::new());
+    for planned in group.iter().filter(|it| !it.request.skip_data) {
+        if let Some(Shrinkage { later, earlier }) = &planned.request.emptied {
+            let (count, time) = (
+                counted(earlier.object_count, "object"),
+                minute(earlier.timestamp),
+            );
+            plan.words(&later.collection, format!("0 objects; {count} on {time}"));
+            flags.push(format!("--use-archive {}", quoted(&earlier.file)));
+        }
+    }
+    let is_open = !flags.is_empty() && !earlier.is_some_and(Earlier::continues);
+    is_open.then(|| Risk::EmptyArchives(flags).of(plan))
 }
 
 /// One question for each collection that applications will no longer see.

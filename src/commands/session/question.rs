@@ -24,6 +24,8 @@ pub enum Risk {
     Cost(String),
     /// Objects of a file have no `properties`. The text says how they would be read.
     FlatObjects(String),
+    /// Archives are empty because of a loss. The flags, one for each of them, take the last ones with objects.
+    EmptyArchives(Vec<String>),
 }
 
 impl Risk {

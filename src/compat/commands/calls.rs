@@ -61,7 +61,7 @@ fn with_names(questions: Vec<Question>) -> Vec<(Plan, CollectionName)> {
 fn with_texts(questions: Vec<Question>) -> Vec<(Plan, String)> {
     let worded = |Question { plan, risk }| match risk {
         Risk::Cost(text) | Risk::FlatObjects(text) => Some((plan, text)),
-        Risk::DataLoss(_) => None,
+        Risk::DataLoss(_) | Risk::EmptyArchives(_) => None,
     };
     questions.into_iter().filter_map(worded).collect()
 }
@@ -295,6 +295,7 @@ pub async fn copy_questions(
     let answered = |Question { plan, risk }| match risk {
         Risk::DataLoss(name) => (plan, CopyAnswer::Name(name)),
         Risk::Cost(text) | Risk::FlatObjects(text) => (plan, CopyAnswer::Cost(text)),
+        Risk::EmptyArchives(flags) => (plan, CopyAnswer::Cost(flags.join(" "))),
     };
     Ok(questions.into_iter().map(answered).collect())
 }

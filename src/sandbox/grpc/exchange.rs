@@ -9,6 +9,7 @@ use prost::Message as _;
 use tonic::{Code, Status};
 
 use super::frame::{self, HEAD, announced};
+use super::route::route_of;
 use super::service::{Answer, is_write};
 use super::status::scripted;
 use super::stream;
@@ -36,7 +37,12 @@ pub(in super::super) async fn handle(
     let Ok(body) = axum::body::to_bytes(body, usize::MAX).await else {
         return frame::nothing();
     };
-    let mut info = shared.arrived(parts.method.as_str(), path);
+    let message = body.get(HEAD..).unwrap_or_default();
+    let route = shared.names_routes().then(|| route_of(path, message));
+    let mut info = match route.flatten() {
+        Some((method, route)) => shared.arrived(method, &route),
+        None => shared.arrived(parts.method.as_str(), path),
+    };
     let plan = shared.meet(&info).await;
     let exchange = Exchange::new(plan.short_page);
     let answer = match plan.takes_effect {
@@ -49,7 +55,7 @@ pub(in super::super) async fn handle(
         }
         false => Err(Status::new(Code::Unavailable, "")),
     };
-    let weight = weight(path, body.get(HEAD..).unwrap_or_default());
+    let weight = weight(path, message);
     shared
         .service
         .faults

@@ -9,6 +9,7 @@ mod calls;
 mod exchange;
 mod frame;
 mod messages;
+mod route;
 mod service;
 mod status;
 mod stream;

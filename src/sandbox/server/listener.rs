@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -17,7 +17,7 @@ use crate::sandbox::grpc;
 use crate::sandbox::server::call::Exchange;
 use crate::sandbox::server::delivery;
 use crate::sandbox::server::fault_plan::{FaultPlan, Instead};
-use crate::sandbox::server::faults::Faults;
+use crate::sandbox::server::faults::{Faults, is_named};
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::routes::{Request, Service, is_write};
 use crate::sandbox::server::settings::Settings;
@@ -41,6 +41,14 @@ pub struct RequestInfo {
     pub status: Option<u16>,
 }
 
+impl RequestInfo {
+    /// True if the request has this method, or `method` is empty, and its path starts with `path`.
+    #[doc(hidden)]
+    pub fn matches(&self, method: &str, path: &str) -> bool {
+        is_named((&self.method, &self.path), (method, path))
+    }
+}
+
 type Hook = Arc<dyn Fn(&RequestInfo) + Send + Sync>;
 
 /// The state that all request handlers share.
@@ -52,6 +60,7 @@ pub(in crate::sandbox) struct Shared {
     hooks: RwLock<Vec<Hook>>,
     log: Mutex<Vec<RequestInfo>>,
     arrivals: AtomicU64,
+    names_routes: AtomicBool,
     /// Each request that is being served holds a clone.
     active_requests: Arc<()>,
 }
@@ -105,6 +114,7 @@ impl Sandbox {
             hooks: RwLock::default(),
             log: Mutex::default(),
             arrivals: AtomicU64::new(0),
+            names_routes: AtomicBool::new(false),
             active_requests: Arc::default(),
         });
         let stop = CancellationToken::new();
@@ -174,6 +184,13 @@ impl Sandbox {
         self.shared.hooks.write().push(Arc::new(hook));
     }
 
+    /// From now on, hooks and the log see a gRPC call as the REST request that does the same, followed by `#` and the
+    /// path of the call. Rules and counts match either name.
+    #[doc(hidden)]
+    pub fn name_calls_as_routes(&self) {
+        self.shared.names_routes.store(true, Ordering::Relaxed);
+    }
+
     /// All served requests, in the order in which they finished.
     pub fn requests(&self) -> Vec<RequestInfo> {
         self.shared.log.lock().clone()
@@ -188,7 +205,7 @@ impl Sandbox {
     pub fn count(&self, method: &str, path: &str) -> usize {
         let log = self.shared.log.lock();
         log.iter()
-            .filter(|request| request.method == method && request.path.starts_with(path))
+            .filter(|request| request.matches(method, path))
             .count()
     }
 
@@ -318,6 +335,10 @@ impl From<Instead> for Reply {
 }
 
 impl Shared {
+    pub(in crate::sandbox) fn names_routes(&self) -> bool {
+        self.names_routes.load(Ordering::Relaxed)
+    }
+
     /// Marks a request as being served while the result is held.
     pub(in crate::sandbox) fn begin(&self) -> Arc<()> {
         self.active_requests.clone()

@@ -29,6 +29,16 @@ pub(in crate::weaviate) enum Shown {
     Nothing,
 }
 
+/// Cursors that divide all ids evenly, from the start on.
+fn places() -> Vec<Option<ObjectId>> {
+    const PLACES: u128 = 8;
+    let cursor = |place: u128| (u128::MAX / PLACES * place).checked_sub(1);
+    (0..PLACES)
+        .map(cursor)
+        .map(|it| it.map(ObjectId::from_u128))
+        .collect()
+}
+
 impl Client {
     /// Checks that gRPC reaches the same server as REST. Otherwise another server could be read, written or cleared.
     /// Both protocols must return the same first objects.
@@ -100,7 +110,24 @@ impl Client {
         tenant: &Tenant,
     ) -> Result<Shown> {
         let request = first(collection, tenant);
-        self.compare(grpc, &request, may_be_one_server).await
+        let unreadable = match self.compare(grpc, &request, may_be_one_server).await {
+            Err(error) if error.reaction() == Reaction::Suspect => error,
+            shown => return shown,
+        };
+        // One of these objects may be unreadable, which the job reports when it gets there. Any other is sufficient.
+        for after in places() {
+            let single = PageRequest {
+                after,
+                limit: 1,
+                ..first(collection, tenant)
+            };
+            match self.compare(grpc, &single, may_be_one_server).await {
+                Ok(Shown::Objects) => return Ok(Shown::Objects),
+                Err(error) if error.reaction() != Reaction::Suspect => return Err(error),
+                _ => {}
+            }
+        }
+        Err(unreadable)
     }
 
     /// Like [`Client::compare_first`], but compares several positions, and every object must match. It is used if nothing
@@ -111,12 +138,10 @@ impl Client {
         collection: &CollectionName,
         tenant: &Tenant,
     ) -> Result<Shown> {
-        const PLACES: u128 = 8;
         let mut shown = Shown::Nothing;
-        for place in 0..PLACES {
-            let after = u128::MAX / PLACES * place;
+        for after in places() {
             let request = PageRequest {
-                after: after.checked_sub(1).map(ObjectId::from_u128),
+                after,
                 ..first(collection, tenant)
             };
             match self.compare(grpc, &request, is_one_server).await {

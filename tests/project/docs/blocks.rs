@@ -134,11 +134,15 @@ fn as_shown(output: &str) -> Vec<String> {
         true => "Killed".to_owned(),
         false => line.trim_end().to_owned(),
     };
-    // A slow machine prints more progress lines.
+    // A slow machine prints more progress lines, and announces more stages, such as "checking the archive".
+    let is_stage = |line: &str| {
+        let verb = line.split(' ').next().unwrap_or_default();
+        verb == "started:" || verb.ends_with("ing") && !line.contains("  ")
+    };
     let lasting = output
         .trim_end()
         .lines()
-        .filter(|line| !line.contains("%  "));
+        .filter(|line| !line.contains("%  ") && !is_stage(line));
     let mut lines: Vec<String> = lasting.map(line).collect();
     // One broken connection may hit several requests.
     lines.dedup_by(|one, other| one.starts_with("retry:") && other.starts_with("retry:"));

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use source::{Source, Token};
 
-/// The modules with their floors, as in the picture in `src/lib.rs`.
+/// The modules with their floors, as in the table in `ARCHITECTURE.md`.
 const FLOORS: [(&str, u8); 22] = [
     ("main", 8),
     ("compat", 8),

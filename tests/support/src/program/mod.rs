@@ -51,6 +51,7 @@ pub fn is_lasting(name: &str) -> bool {
 pub struct World {
     pub sandbox: Sandbox,
     triggers: Triggers,
+    transport: Option<&'static str>,
     folder: tempfile::TempDir,
     /// Serves the sandbox for as long as the world exists.
     _runtime: Runtime,
@@ -90,8 +91,19 @@ impl World {
         World {
             sandbox,
             triggers,
+            transport: Some("rest"),
             folder: crate::memory_folder(),
             _runtime: runtime,
+        }
+    }
+
+    /// Lets the program use gRPC, as it does for users. A trigger or a fault that names a REST request then also matches
+    /// the call that does the same.
+    pub fn over_grpc(self) -> World {
+        self.sandbox.name_calls_as_routes();
+        World {
+            transport: None,
+            ..self
         }
     }
 
@@ -202,8 +214,7 @@ impl World {
             .envs(std::env::vars_os().filter(|(name, _)| name == "LLVM_PROFILE_FILE"))
             .env("WEAVIATE_URL", self.sandbox.url())
             .env("WEAVIATE_GRPC_URL", self.sandbox.grpc_url())
-            // Triggers and faults match REST requests; a test of gRPC overrides this.
-            .env("ELYSIACTL_TRANSPORT", "rest")
+            .envs(self.transport.map(|it| ("ELYSIACTL_TRANSPORT", it)))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
@@ -330,8 +341,14 @@ impl World {
 
     /// All requests so far that may have changed something.
     pub fn writes(&self) -> Vec<String> {
-        let is_write =
-            |request: &RequestInfo| request.method != "GET" && request.path != "/v1/graphql";
+        let reads = [
+            "/v1/graphql",
+            "/grpc.health",
+            "/weaviate.v1.Weaviate/TenantsGet",
+        ];
+        let is_write = |request: &RequestInfo| {
+            request.method != "GET" && !reads.iter().any(|it| request.matches("POST", it))
+        };
         let requests = self.sandbox.requests();
         let writes = requests.iter().filter(|request| is_write(request));
         writes

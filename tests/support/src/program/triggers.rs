@@ -25,9 +25,7 @@ impl Triggers {
         let mut triggers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut due = Vec::new();
         for (at, trigger) in triggers.iter_mut().enumerate() {
-            if request.method.starts_with(&trigger.method)
-                && request.path.starts_with(&trigger.path)
-            {
+            if request.matches(&trigger.method, &trigger.path) {
                 trigger.left -= 1;
                 if trigger.left == 0 {
                     due.push(at);

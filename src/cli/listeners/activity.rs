@@ -1,0 +1,59 @@
+//! Words a stage as an activity. Events name it in the imperative, which programs read and which must not change.
+
+/// The verbs that stages start with, and their participles.
+const VERBS: [(&str, &str); 24] = [
+    ("add", "adding"),
+    ("check", "checking"),
+    ("compare", "comparing"),
+    ("copy", "copying"),
+    ("count", "counting"),
+    ("create", "creating"),
+    ("delete", "deleting"),
+    ("divide", "dividing"),
+    ("find", "finding"),
+    ("index", "indexing"),
+    ("look", "looking"),
+    ("measure", "measuring"),
+    ("re-create", "re-creating"),
+    ("read", "reading"),
+    ("record", "recording"),
+    ("remove", "removing"),
+    ("repair", "repairing"),
+    ("seal", "sealing"),
+    ("search", "searching"),
+    ("sort", "sorting"),
+    ("train", "training"),
+    ("verify", "verifying"),
+    ("wait", "waiting"),
+    ("write", "writing"),
+];
+
+/// "checking the archive" for "check the archive", and "deleting and re-creating it" for "delete and re-create it".
+pub(super) fn activity(stage: &str) -> String {
+    let (verb, rest) = stage.split_once(' ').unwrap_or((stage, ""));
+    let Some((_, participle)) = VERBS.iter().find(|it| it.0 == verb) else {
+        return stage.to_owned();
+    };
+    match rest.strip_prefix("and ") {
+        Some(second) => format!("{participle} and {}", activity(second)),
+        None => format!("{participle} {rest}").trim_end().to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::activity;
+
+    #[test]
+    fn only_the_verbs_at_the_start_change() {
+        assert_eq!(
+            activity("delete and re-create the collection"),
+            "deleting and re-creating the collection"
+        );
+        assert_eq!(
+            activity("check that searches find `check`"),
+            "checking that searches find `check`"
+        );
+        assert_eq!(activity("round 2"), "round 2");
+    }
+}

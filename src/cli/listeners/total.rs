@@ -1,0 +1,42 @@
+//! The last line of a run with several jobs.
+
+use std::time::Duration;
+
+use crate::cli::numbers;
+use crate::count::counted;
+use crate::event::Event;
+use crate::job::Verdict;
+
+/// The sum of the jobs that have reached their end.
+#[derive(Default)]
+pub(super) struct Total {
+    done: u64,
+    not_done: u64,
+    objects: u64,
+    bytes: u64,
+}
+
+impl Total {
+    pub fn update(&mut self, event: &Event<'_>) {
+        if let Event::Finished { summary, .. } = event {
+            match summary.verdict {
+                Verdict::Complete => self.done += 1,
+                Verdict::Incomplete | Verdict::Different => self.not_done += 1,
+            }
+            self.objects += summary.tally.accepted;
+            self.bytes += summary.tally.bytes;
+        }
+    }
+
+    /// `None` for a single job, whose own line says the same.
+    pub fn line(&self, took: Duration) -> Option<String> {
+        let mut parts = vec![format!("{} done", counted(self.done, "job"))];
+        if self.not_done > 0 {
+            parts.push(format!("{} incomplete or different", self.not_done));
+        }
+        parts.push(counted(self.objects, "object"));
+        parts.extend((self.bytes > 0).then(|| numbers::bytes(self.bytes)));
+        parts.push(numbers::duration(took));
+        (self.done + self.not_done > 1).then(|| format!("total: {}", parts.join(", ")))
+    }
+}

@@ -1,0 +1,87 @@
+//! Tells people once why several collections have failed, if the reason is the same.
+
+use crate::error::Error;
+
+/// The collections that have failed one after the other for one reason, and were not reported yet.
+#[derive(Default)]
+pub(super) struct Failures {
+    names: Vec<String>,
+    /// The message about the first of them.
+    reason: String,
+}
+
+impl Failures {
+    /// The warning that is to be printed now, when this one arrives.
+    pub fn add(&mut self, warning: &str) -> Option<String> {
+        let parts = warning.strip_prefix('`');
+        let parts = parts.and_then(|it| it.split_once("` failed: "));
+        let Some((name, reason)) = parts.filter(|(name, _)| !name.contains('`')) else {
+            return Some(warning.to_owned());
+        };
+        if self.is_reason(name, reason) {
+            self.names.push(name.to_owned());
+            return None;
+        }
+        let earlier = self.end(None);
+        (self.names, self.reason) = (vec![name.to_owned()], reason.to_owned());
+        earlier
+    }
+
+    /// The warning about those that were not reported yet. The `error` of the run is printed right after it.
+    pub fn end(&mut self, error: Option<&Error>) -> Option<String> {
+        let is_repeated = error.map(Error::message).is_some_and(|message| {
+            let mut names = message.split('`').skip(1).step_by(2).chain([""]);
+            names.any(|name| self.is_reason(name, message))
+        });
+        let Failures { names, reason } = std::mem::take(self);
+        Some(match names.as_slice() {
+            [] => return None,
+            all if is_repeated => format!("{} failed, too, for the reason below", listed(all)),
+            [only] => format!("`{only}` failed: {reason}"),
+            [first, others @ ..] => format!(
+                "`{first}` failed: {reason}; {} failed for the same reason",
+                listed(others)
+            ),
+        })
+    }
+
+    fn is_reason(&self, name: &str, reason: &str) -> bool {
+        self.names.first().is_some_and(|first| {
+            let renamed = self
+                .reason
+                .replace(&format!("`{first}`"), &format!("`{name}`"));
+            self.reason == reason || renamed == reason
+        })
+    }
+}
+
+fn listed(names: &[String]) -> String {
+    let quoted = Vec::from_iter(names.iter().map(|it| format!("`{it}`")));
+    quoted.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::error::Kind;
+
+    #[test]
+    fn a_reason_is_printed_once_and_another_reason_is_not_hidden() {
+        let mut failures = Failures::default();
+        assert_eq!(failures.add("`A` failed: `A` exists"), None);
+        assert_eq!(failures.add("careful").unwrap(), "careful");
+        assert_eq!(failures.add("`B` failed: `B` exists"), None);
+        assert_eq!(
+            failures.add("`C` failed: `C` is damaged").unwrap(),
+            "`A` failed: `A` exists; `B` failed for the same reason"
+        );
+        let last = Error::new(Kind::Failed, "`D` is damaged");
+        assert_eq!(
+            failures.end(Some(&last)).unwrap(),
+            "`C` failed, too, for the reason below"
+        );
+        assert_eq!(failures.add("`E` failed: no space"), None);
+        assert_eq!(failures.end(Some(&last)).unwrap(), "`E` failed: no space");
+        assert_eq!(failures.end(None), None);
+    }
+}

@@ -1,0 +1,113 @@
+//! The result of a dry run over many collections: what their plans share, a line for each, and a total.
+
+use std::collections::BTreeMap;
+
+use crate::cli::output::Paint;
+use crate::cli::render::{clean, render_plan};
+use crate::count::counted;
+use crate::event::Plan;
+
+/// So many plans are printed whole.
+const FEW: usize = 2;
+/// The fields in the line of a plan.
+const OBJECTS: &str = "objects";
+const SIZE: &str = "size estimate";
+/// The fields that no decision depends on.
+const DETAILS: [&str; 3] = ["properties", "vectors", "requests"];
+
+type Field = (String, String);
+
+/// Apart from the details, every field of every plan is shown: once if most plans have it, and otherwise below its plan.
+pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
+    if plans.len() <= FEW {
+        return plans.iter().map(|it| render_plan(it, paint)).collect();
+    }
+    let usual = usual_fields(plans);
+    let mut lines: Vec<String> = plans
+        .iter()
+        .map(|it| render_plan(&shortened(it, &usual), paint))
+        .collect();
+    if !usual.is_empty() {
+        let mut shared = Plan::new("for each of them, unless it says otherwise");
+        shared.fields = usual;
+        lines.push(render_plan(&shared, paint));
+    }
+    let counts = plans.iter().map(|it| it.members.get(OBJECTS)?.as_u64());
+    let objects: Option<u64> = counts.sum();
+    let objects = objects.map(|it| format!(", {}", counted(it, "object")));
+    lines.push(format!(
+        "total: {}{}; -v prints each plan in full",
+        counted(plans.len() as u64, "plan"),
+        objects.unwrap_or_default()
+    ));
+    lines
+}
+
+fn is_listed((name, _): &&Field) -> bool {
+    name != OBJECTS && name != SIZE && !DETAILS.contains(&name.as_str())
+}
+
+/// The fields whose name is in every plan, and whose value is in more than half of them.
+fn usual_fields(plans: &[Plan]) -> Vec<Field> {
+    let mut counts: BTreeMap<&Field, usize> = BTreeMap::new();
+    let mut usual = Vec::new();
+    for field in plans.iter().flat_map(|it| &it.fields).filter(is_listed) {
+        let count = counts.entry(field).or_default();
+        *count += 1;
+        if *count == plans.len() / 2 + 1 && plans.iter().all(|it| value(it, &field.0).is_some()) {
+            usual.push(field.clone());
+        }
+    }
+    usual
+}
+
+fn value<'a>(plan: &'a Plan, name: &str) -> Option<&'a str> {
+    let field = plan.fields.iter().find(|it| it.0 == name);
+    field.map(|it| it.1.as_str())
+}
+
+fn shortened(plan: &Plan, usual: &[Field]) -> Plan {
+    let objects = value(plan, OBJECTS).map(|words| match words.replace(',', "").parse() {
+        Ok(count) => counted(count, "object"),
+        Err(_) => format!("objects: {}", clean(words)),
+    });
+    let amounts = Vec::from_iter(objects.into_iter().chain(value(plan, SIZE).map(clean)));
+    let mut short = Plan::new(match amounts.is_empty() {
+        true => plan.title.clone(),
+        false => format!("{}: {}", plan.title, amounts.join(", ")),
+    });
+    let own = plan.fields.iter().filter(is_listed);
+    short.fields = own.filter(|it| !usual.contains(it)).cloned().collect();
+    short
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_shows_only_what_differs_from_most_others() {
+        let plan = |name: &str, objects, tenants: &str| {
+            let mut plan = Plan::new(format!("back up `{name}`"));
+            plan.number("objects", objects);
+            plan.words("requests", "about 14");
+            plan.words("tenants", tenants);
+            plan
+        };
+        let mut plans = [
+            plan("A", 1, "2 active"),
+            plan("B", 1_000, "none"),
+            plan("C", 0, "none"),
+        ];
+        plans[2].words("caution", "its vectors are left out");
+        assert_eq!(
+            render_plans(&plans, Paint::OFF).join("\n"),
+            "back up `A`: 1 object\n  tenants  2 active\n\
+             back up `B`: 1,000 objects\n\
+             back up `C`: 0 objects\n  caution  its vectors are left out\n\
+             for each of them, unless it says otherwise\n  tenants  none\n\
+             total: 3 plans, 1,001 objects; -v prints each plan in full"
+        );
+        assert!(render_plans(&plans[..2], Paint::OFF)[1].contains("about 14"));
+    }
+}

@@ -1,0 +1,113 @@
+//! Breaks lines between words, where a terminal would break them inside a word.
+
+/// A narrower terminal is left to break lines by itself.
+const NARROWEST: usize = 40;
+
+/// `text` in lines of at most `width` columns. A longer word stays whole.
+///
+/// Text in backticks stays on one line, so that it can be copied. A command of this program that is too long for that
+/// is continued with `\`, as in a shell.
+pub(super) fn wrapped(text: &str, width: usize) -> String {
+    if width < NARROWEST {
+        return text.to_owned();
+    }
+    let lines: Vec<String> = text.split('\n').map(|it| wrap_line(it, width)).collect();
+    lines.join("\n")
+}
+
+fn wrap_line(line: &str, width: usize) -> String {
+    if columns(line) <= width {
+        return line.to_owned();
+    }
+    let indent = " ".repeat(indent_of(line, width));
+    let (mut text, mut used) = (String::new(), 0);
+    let mut separator = "";
+    for word in words(line, '`') {
+        let is_long_command =
+            word.starts_with("`elysiactl ") && indent.len() + columns(word) > width;
+        let parts = match is_long_command {
+            true => words(word, '\''),
+            false => vec![word],
+        };
+        for (at, part) in parts.iter().enumerate() {
+            let reserved = if at + 1 < parts.len() { " \\".len() } else { 0 };
+            let is_start = is_long_command && at == 0;
+            let fits = used + separator.len() + columns(part) + reserved <= width;
+            if used > indent.len() && !part.is_empty() && (is_start || !fits) {
+                text.truncate(text.trim_end_matches(' ').len());
+                text += if at > 0 { " \\\n" } else { "\n" };
+                text += &indent;
+                (used, separator) = (indent.len(), "");
+            }
+            text += separator;
+            text += part;
+            used += separator.len() + columns(part);
+            separator = " ";
+        }
+    }
+    text
+}
+
+/// Splits at the spaces that are not between two `quote`s.
+fn words(text: &str, quote: char) -> Vec<&str> {
+    let mut is_quoted = false;
+    let is_gap = |letter| {
+        is_quoted ^= letter == quote;
+        letter == ' ' && !is_quoted
+    };
+    text.split(is_gap).collect()
+}
+
+/// The column of the value in a line of a plan, and otherwise a little more than the line's own indentation.
+fn indent_of(line: &str, width: usize) -> usize {
+    let text = line.trim_start_matches(' ');
+    let value = text.split_once("  ").map(|(_, value)| value.trim_start());
+    let column = value.map(|value| columns(line) - columns(value));
+    let plain = (line.len() - text.len() + 2).min(width / 2);
+    column.filter(|it| *it <= width / 2).unwrap_or(plain)
+}
+
+/// The number of characters, without the codes of colours.
+fn columns(text: &str) -> usize {
+    let mut is_code = false;
+    let is_shown = |letter: &char| {
+        let was_code = is_code || *letter == '\u{1b}';
+        is_code = was_code && *letter != 'm';
+        !was_code
+    };
+    text.chars().filter(is_shown).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_break_between_words_and_a_name_in_backticks_stays_whole() {
+        let text = "\u{1b}[1;31merror:\u{1b}[0m the archive of collection `Article` is in `my old backups`, and is damaged";
+        assert_eq!(
+            wrapped(text, 42),
+            "\u{1b}[1;31merror:\u{1b}[0m the archive of collection `Article`\n  is in `my old backups`, and is damaged"
+        );
+        assert_eq!(wrapped(text, 200), text);
+    }
+
+    #[test]
+    fn the_value_of_a_plan_stays_in_its_column() {
+        let text = "plan\n  conflicts   existing objects with the same id are overwritten";
+        assert_eq!(
+            wrapped(text, 40),
+            "plan\n  conflicts   existing objects with the\n              same id are overwritten"
+        );
+    }
+
+    #[test]
+    fn a_long_command_can_be_pasted_into_a_shell() {
+        let command = "elysiactl col clear Article --where 'title = \"a b c d e f\"' --backup-to backups --force";
+        let text = wrapped(&format!("  hint: run `{command}` again"), 40);
+        assert!(text.lines().all(|it| columns(it) <= 40), "{text}");
+        assert!(text.starts_with("  hint: run\n    `elysiactl "), "{text}");
+        let shown = text.split('`').nth(1).unwrap();
+        assert_eq!(shlex::split(shown), shlex::split(command));
+    }
+}
