@@ -106,6 +106,7 @@ struct Details {
     cause: Option<Box<dyn std::error::Error + Send + Sync>>,
     member: Option<u32>,
     can_be_salvaged: bool,
+    is_object_limit: bool,
 }
 
 /// The result of every fallible function of the program.
@@ -124,6 +125,7 @@ impl Error {
             cause: None,
             member: None,
             can_be_salvaged: false,
+            is_object_limit: false,
         }))
     }
 
@@ -204,6 +206,17 @@ impl Error {
     /// True for a damaged archive whose intact objects can be saved.
     pub(crate) fn can_be_salvaged(&self) -> bool {
         self.0.can_be_salvaged
+    }
+
+    /// Sets [`Error::is_object_limit`].
+    pub(crate) fn of_object_limit(mut self, is_object_limit: bool) -> Self {
+        self.0.is_object_limit = is_object_limit;
+        self
+    }
+
+    /// True if a server has refused a write because it may hold no more objects.
+    pub(crate) fn is_object_limit(&self) -> bool {
+        self.0.is_object_limit
     }
 
     /// The kind of the error.

@@ -124,6 +124,27 @@ pub struct Applied {
     pub left: Vec<Key>,
 }
 
+impl Applied {
+    /// Adds the outcome of other objects of the same batch.
+    pub(crate) fn add(&mut self, later: Applied) {
+        self.rejects.extend(later.rejects);
+        self.left.extend(later.left);
+        let (sum, later) = (&mut self.receipt, later.receipt);
+        sum.count += later.count;
+        sum.bytes += later.bytes;
+        sum.accepted += later.accepted;
+        sum.rejected += later.rejected;
+        sum.conflicts.equal += later.conflicts.equal;
+        sum.conflicts.overwritten += later.conflicts.overwritten;
+        sum.conflicts.kept += later.conflicts.kept;
+        sum.tenants.extend(later.tenants);
+        sum.span = match (sum.span.take(), later.span) {
+            (Some((first, _)), Some((_, last))) => Some((first, last)),
+            (one, other) => one.or(other),
+        };
+    }
+}
+
 /// Consecutive objects in key order, with the cursor after them.
 #[derive(Clone)]
 pub struct Page {
@@ -147,6 +168,24 @@ impl Page {
     /// The number of objects that were read, selected or not.
     pub fn objects_read(&self) -> usize {
         self.keys.len() + self.unselected.len()
+    }
+
+    /// The chosen ones of its readable objects.
+    pub(crate) fn only(&self, is_chosen: impl Fn(&Key) -> bool) -> Page {
+        let keys = Vec::from_iter(self.keys.iter().filter(|key| is_chosen(key)).cloned());
+        let mask = mask::WithKeys(keys.iter().cloned().collect());
+        Page {
+            objects: match keys.is_empty() {
+                true => Arc::new(Nothing),
+                false => Arc::new(Masked(self.objects.clone(), mask)),
+            },
+            keys,
+            unreadable: Vec::new(),
+            unselected: Vec::new(),
+            end: self.end.clone(),
+            bytes: self.bytes,
+            is_last: self.is_last,
+        }
     }
 }
 

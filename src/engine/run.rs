@@ -6,7 +6,7 @@ use crate::engine::Context;
 use crate::engine::committer::Committer;
 use crate::engine::ends::Ends;
 use crate::engine::verb::{Stage, Verb, keep, learned};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::Event;
 use crate::job::{Job, Lane, LaneId, Pass, Phase, Step, Summary};
 use crate::journal::{JobFolder, KeptIds, Opened};
@@ -89,6 +89,7 @@ impl<V: Verb> Run<'_, V> {
         if !self.committer.job().await?.set_aside.is_empty() {
             self.committer.commit(Step::Reopened.into()).await?;
         }
+        let mut tries = self.context.policy.tries("store a batch");
         loop {
             let mut job = self.committer.job().await?;
             if let Phase::Done(summary) = &job.phase {
@@ -107,9 +108,25 @@ impl<V: Verb> Run<'_, V> {
             match self.next_step(&job, facts).await {
                 Ok(Some(step)) => self.committer.commit(step.into()).await?,
                 Ok(None) => {}
+                Err(error) if error.is_object_limit() && self.make_room(&job).await? => {
+                    let transient = Reaction::Transient { after: None };
+                    let hint = "raise the usage limit of the server";
+                    tries
+                        .pause(error.with_reaction(transient).with_hint(hint))
+                        .await?;
+                }
                 Err(error) => self.set_aside(&job, error).await?,
             }
         }
+    }
+
+    async fn make_room(&self, job: &Job) -> Result<bool> {
+        if self.own.is_some() || !matches!(job.phase, Phase::Moving(_)) {
+            return Ok(false);
+        }
+        let facts = learned(self.folder, job)?;
+        let make_room = || Box::pin(self.verb.make_room(job, &facts));
+        self.context.policy.run("make room", make_room).await
     }
 
     /// Continues without a collection that failed, and without those that refer to it. Any other error, or the

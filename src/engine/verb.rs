@@ -67,6 +67,12 @@ pub trait Verb: Send + Sync {
         facts: &Self::Facts,
     ) -> impl Future<Output = Result<Ends>> + Send;
 
+    /// Called when a pass has met the server's limit on the number of objects. True if the job has deleted objects, so
+    /// that the pass may succeed once the server has counted again.
+    fn make_room(&self, _: &Job, _: &Self::Facts) -> impl Future<Output = Result<bool>> + Send {
+        async { Ok(false) }
+    }
+
     /// The outcome of the job, from its final state; an error if that state does not determine it.
     fn summary(&self, job: &Job, facts: &Self::Facts) -> Result<Summary>;
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::job::lane::{Bounds, Cursor, Intent, Lane, LaneId, Member, Pass, Receipt};
+use crate::job::lane::{Bounds, Conflicts, Cursor, Intent, Lane, LaneId, Member, Pass, Receipt};
 use crate::job::step::{Facts, IllegalStep, Phase, Step, Summary, Tally, illegal};
 
 /// The state of a job after all its steps.
@@ -18,7 +18,7 @@ pub struct Job {
     pub expected: Option<u64>,
     /// All lanes, including finished ones; the index is the lane's number.
     pub lanes: Vec<Lane>,
-    /// Every committed batch of the objects pass, in commit order.
+    /// Every committed batch of the objects pass, and those of the references pass that have met conflicts, in commit order.
     pub receipts: Vec<Receipt>,
     /// The collections that cannot continue in this run, and why.
     pub set_aside: BTreeMap<Member, String>,
@@ -101,7 +101,7 @@ impl Job {
         let mut tally = Tally::default();
         let is_its = |receipt: &&Receipt| {
             self.lane(receipt.lane)
-                .is_some_and(|lane| lane.member == member)
+                .is_some_and(|lane| lane.member == member && lane.pass == Pass::Objects)
         };
         self.receipts
             .iter()
@@ -280,6 +280,9 @@ impl Job {
             }
             Pass::References => {
                 self.references.entry(member).or_default().add(&receipt);
+                if receipt.conflicts != Conflicts::default() {
+                    self.receipts.push(receipt);
+                }
             }
         }
         Ok(())

@@ -1,5 +1,6 @@
 //! Objects of which only a part is visible.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::error::Result;
@@ -30,6 +31,15 @@ pub struct PropertiesOf(pub Vec<bool>);
 impl Mask for PropertiesOf {
     fn shows_property(&self, at: usize, _: &str) -> bool {
         self.0.get(at) == Some(&true)
+    }
+}
+
+/// Shows the objects with these keys.
+pub(crate) struct WithKeys(pub HashSet<Key>);
+
+impl Mask for WithKeys {
+    fn shows(&self, _: usize, key: &Key) -> bool {
+        self.0.contains(key)
     }
 }
 

@@ -332,13 +332,7 @@ impl Judge<'_> {
         }
         if let Some(foreign) = &self.outcome.foreign {
             let store = self.sites.store(command.target_site().unwrap());
-            let mut found = store.dump(&self.task.target);
-            // A share cannot identify an empty collection with tenants. The count at the end tells.
-            if self.task.step.shares > 0 && self.sites.setup.has_tenants && !self.outcome.is_success
-            {
-                found.retain(|it| foreign.contains(it));
-            }
-            let is_untouched = found == *foreign;
+            let is_untouched = store.dump(&self.task.target) == *foreign;
             require(is_untouched, "a collection of somebody else is changed", "")?;
         }
         for collection in &collections {
@@ -507,14 +501,6 @@ impl Judge<'_> {
         }
         self.check_shape(Site::Main, &subject.name, &subject.tenants)?;
         subject.name.clone_from(&self.task.target);
-        if outcome.has_cancelled {
-            // The target is in use, so a cancellation does not deactivate its tenants.
-            for (tenant, activity) in store.tenants(&subject.name) {
-                if let (Some(known), Activity::Hot) = (subject.tenants.get_mut(&tenant), activity) {
-                    *known = activity;
-                }
-            }
-        }
         if outcome.has_lost_a_block() && !outcome.is_success {
             // The last writes may be only in the source, and the exit code has said so.
             subject.ledger = Ledger::starting_with(held(store, &subject.name)?);
@@ -531,16 +517,15 @@ impl Judge<'_> {
         let (mut wanted, mut tenants) = (subject.ledger.now.clone(), archive.tenants.clone());
         wanted.retain(|(tenant, _), _| !tenant.is_empty() && !tenants.contains_key(tenant));
         wanted.extend(archive.contents.clone());
-        tenants.extend(subject.tenants.clone());
-        if !self.outcome.is_success
-            || self.outcome.has_restarted
-            || self.outcome.has_cancelled
-            || self.outcome.has(Fault::LostStateFolder)
-        {
-            // To a new job, the tenants that the first one has created are in use.
-            tenants = store.tenants(&subject.name);
-            tenants.extend(subject.tenants.clone());
+        let found = store.tenants(&subject.name);
+        tenants.retain(|name, _| self.outcome.is_success || found.contains_key(name));
+        if self.outcome.has(Fault::LostStateFolder) {
+            // Nothing tells a new job that the first one has created them.
+            tenants
+                .iter_mut()
+                .for_each(|(name, it)| *it = *found.get(name).unwrap_or(it));
         }
+        tenants.extend(subject.tenants.clone());
         subject.tenants = tenants;
         if self.outcome.is_success {
             subject.ledger = Ledger::starting_with(wanted);

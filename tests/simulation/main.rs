@@ -23,6 +23,7 @@ mod races;
 mod rollbacks;
 mod run;
 mod sites;
+mod writers;
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -72,6 +73,19 @@ fn assert_no_finding(plan_of: fn(u64) -> Plan, usual_seeds: u64) {
         figures = campaign::run(figures.findings.into_values().flatten().map(plan));
     }
     assert!(figures.findings.is_empty(), "{figures}");
+}
+
+#[test]
+fn writes_of_applications_survive_every_command_that_writes() {
+    // In this order, the first half of the cases has every command twice, and every fault.
+    let shuffled = |at: u64| at - at % writers::CASES + at * 11 % writers::CASES;
+    let usual = (0..sample::size(writers::CASES / 2, 10 * writers::CASES)).map(shuffled);
+    let seeds = match std::env::var("ELYSIACTL_TEST_SEED") {
+        Ok(seed) => vec![seed.parse().unwrap()],
+        Err(_) => Vec::from_iter(usual),
+    };
+    let findings = Vec::from_iter(seeds.into_iter().filter_map(|it| writers::run(it).err()));
+    assert!(findings.is_empty(), "{}", findings.join("\n\n"));
 }
 
 #[test]

@@ -241,6 +241,74 @@ fn a_collection_without_objects_in_active_tenants_is_backed_up_in_shares() {
 }
 
 #[test]
+fn a_share_does_not_write_to_a_collection_of_somebody_else() {
+    let world = World::new(Settings::default());
+    create_with_tenants(world.store(), 20, 1);
+    let archive = world
+        .run("col backup Article -o b --activate-tenants")
+        .with(0)
+        .path();
+    let delete = || support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
+    delete();
+    let task = format!(
+        "col restore {} --checkpoint c --run-id one --partition",
+        archive.display()
+    );
+    world.run(&format!("{task} 0/2")).with(0);
+    delete();
+    create_with_tenants(world.store(), 6, 2);
+    let foreign = world.store().dump(NAME);
+    let ended = world.run(&format!("{task} 1/2")).with(8);
+    assert!(
+        ended.stderr.contains("do not belong to the job"),
+        "{ended:#?}"
+    );
+    assert_eq!(world.store().dump(NAME), foreign);
+}
+
+#[test]
+fn a_cancellation_and_a_restart_deactivate_the_tenants_that_a_replace_has_created() {
+    for is_cancelled in [false, true] {
+        let world = World::new(Settings::default());
+        create_with_tenants(world.store(), 20, 1);
+        let archive = world
+            .run("col backup Article -o b --activate-tenants")
+            .with(0)
+            .path();
+        world.store().remove_tenant(NAME, "b");
+        let replace = format!("col restore {} --replace --force", archive.display());
+        world.run_killed(&replace, 1, ("POST", "/v1/batch/objects"), Moment::After);
+        assert_eq!(world.store().tenants(NAME)["b"], Activity::Hot);
+        let cancel = format!("jobs cancel {}", world.unfinished().unwrap());
+        world
+            .run(&if is_cancelled {
+                cancel
+            } else {
+                replace + " --restart"
+            })
+            .with(0);
+        assert_eq!(
+            Vec::from_iter(world.store().tenants(NAME).into_values()),
+            [Activity::Hot, Activity::Cold]
+        );
+    }
+}
+
+#[test]
+fn a_cancellation_after_the_switch_of_a_move_deactivates_tenants_as_in_the_source() {
+    let world = World::new(Settings::default());
+    create_with_tenants(world.store(), 20, 1);
+    world.store().add_alias("Live", NAME);
+    let copy =
+        "col copy Article Copy --activate-tenants --block-writes --switch-alias Live --drain 1ms";
+    world.run_killed(copy, 1, ("PUT", "/v1/aliases"), Moment::After);
+    world
+        .run(&format!("jobs cancel {}", world.unfinished().unwrap()))
+        .with(0);
+    assert_eq!(world.store().tenants("Copy"), world.store().tenants(NAME));
+}
+
+#[test]
 fn an_insertion_and_a_deletion_do_not_hide_an_object_that_a_replica_lacks() {
     let cluster = cluster_with_a_stale_node();
     let deleted = sample_id(NAME, 1, 0);

@@ -58,6 +58,10 @@ impl<V: Verb> Verb for WithAccess<'_, V> {
         self.add_access().await.map(|()| ends)
     }
 
+    async fn make_room(&self, job: &Job, facts: &V::Facts) -> Result<bool> {
+        erased(self.verb.make_room(job, facts)).await
+    }
+
     fn summary(&self, job: &Job, facts: &V::Facts) -> Result<Summary> {
         self.verb.summary(job, facts)
     }

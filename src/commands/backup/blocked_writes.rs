@@ -43,10 +43,6 @@ pub(super) fn limit_of(state: &State) -> Result<Option<Duration>> {
 }
 
 impl BackupOptions {
-    fn stays_in_use(&self) -> bool {
-        !matches!(self.block_writes, Some(BlockedUntil::Cleared))
-    }
-
     fn block_limit(&self) -> Option<Duration> {
         match self.block_writes {
             Some(BlockedUntil::Read(limit)) => limit,
@@ -79,7 +75,6 @@ impl Backup<'_> {
             client: &self.client,
             folder: &self.folder,
             name: &self.request.collection,
-            stays_in_use: self.request.stays_in_use(),
         }
     }
 
@@ -166,7 +161,6 @@ pub(super) async fn is_still_blocked(
         client,
         folder,
         name: &request.collection,
-        stays_in_use: request.stays_in_use(),
     };
     let policy = session.context().policy;
     let ready = policy.run("check the shards", || block.ready()).await?;

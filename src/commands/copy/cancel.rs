@@ -6,8 +6,9 @@ use crate::commands::copy::plan::alias;
 use crate::commands::live::identity::{as_source, check_address};
 use crate::commands::live::indexes;
 use crate::commands::live::obligations;
+use crate::commands::live::obligations::blocked_writes::is_block;
 use crate::commands::live::tenants::undo;
-use crate::commands::receiver::cancel_targets;
+use crate::commands::receiver::{cancel_targets, tidy};
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
 use crate::commands::session::server::Server;
@@ -25,7 +26,16 @@ pub(in crate::commands) async fn cancel(
     folder: JobFolder,
     remove_target: bool,
 ) -> Result<()> {
-    let state = folder.state()?;
+    let (state, folder) = (folder.state()?, Arc::new(folder));
+    if !remove_target {
+        // The applications must not wait for the repair of the target.
+        if folder.obligations()?.iter().any(is_block) {
+            let source = source.client(Role::Source)?;
+            check_address(session, &as_source(&state)?, &source)?;
+            obligations::release_blocks(session, &folder, &source).await?;
+        }
+        tidy(session, target, &folder).await?;
+    }
     if indexes::has_nudges(&folder)?
         || !folder.obligations()?.is_empty()
         || undo::is_due(&folder, &state)?
@@ -52,7 +62,5 @@ pub(in crate::commands) async fn cancel(
     if !remove_target {
         indexes::warn_of_holes(session, &folder)?;
     }
-    forget(Arc::new(folder), &state, |folder| {
-        remove(session, folder, &state)
-    })
+    forget(folder, &state, |folder| remove(session, folder, &state))
 }

@@ -19,7 +19,7 @@ use crate::commands::session::notes::{
 };
 use crate::commands::session::question::{Confirm, Question, Risk};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
-use crate::commands::session::{Claimed, Outcome, Session, Unfinished, describe};
+use crate::commands::session::{Claimed, Outcome, Session, Unfinished, denies_writes, describe};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobId, JobKind, Spec};
 use crate::journal::checkpoint::Hold;
@@ -145,8 +145,19 @@ impl<'a> Driver<'a> {
     pub async fn drive<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
         let _claim = self.session.claim(operation.key())?;
         let _hold = self.hold_checkpoint(operation).await?;
-        let outcome = Box::pin(self.drive_claimed(operation)).await;
-        outcome.map_err(|error| checkpoint::explain(self.session, error))
+        let earlier = self.find_earlier(operation);
+        let unfinished = earlier.iter().flatten().find(|it| it.may_have_written());
+        let unfinished = unfinished.map(|it| it.state.job.clone());
+        let outcome = async { Box::pin(self.drive_claimed(operation, earlier?)).await };
+        outcome.await.map_err(|error| {
+            let error = match unfinished {
+                Some(job) if denies_writes(&error) => {
+                    error.with_kept(format!("what job {job} has written so far"))
+                }
+                _ => error,
+            };
+            checkpoint::explain(self.session, error)
+        })
     }
 
     /// Takes the job at its checkpoint, if it has one. A run that would be refused takes it from nobody.
@@ -180,9 +191,12 @@ impl<'a> Driver<'a> {
         checkpoint::take_over(session, checkpoint, &log).await
     }
 
-    async fn drive_claimed<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
+    async fn drive_claimed<O: Operation>(
+        &self,
+        operation: &mut O,
+        mut earlier: Option<Earlier>,
+    ) -> Result<Outcome> {
         let session = self.session;
-        let mut earlier = self.find_earlier(operation)?;
         if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
             operation.check_addresses(&earlier.state)?;
             if !session.is_dry_run {

@@ -57,6 +57,15 @@ impl Earlier {
         self.fate == Fate::Continues
     }
 
+    /// True for a restore or a copy that continues. Its state may not show its last batches.
+    pub fn may_have_written(&self) -> bool {
+        self.continues()
+            && matches!(
+                self.state.spec.identity.kind,
+                JobKind::Restore | JobKind::Copy
+            )
+    }
+
     pub fn is_refused(&self) -> bool {
         self.fate == Fate::Refused
     }

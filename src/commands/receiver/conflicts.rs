@@ -7,6 +7,8 @@ mod ages;
 mod between_passes;
 mod decision;
 mod lookup;
+pub(super) mod overwrite;
+pub(super) mod owed;
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -21,7 +23,7 @@ use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Reject, Sink};
 use crate::weaviate::CollectionSink;
-use decision::{Decision, Decisions, Resolver};
+use decision::{Decision, Decisions, Resolver, Scope};
 pub(in crate::commands) use lookup::ExistingObjects;
 
 /// The reason for an object that an interrupted job may have left. The policy forbids completing it.
@@ -41,6 +43,11 @@ pub(in crate::commands) const OTHER_WRITERS: (&str, &str) = (
 /// The file with the objects that a merge has seen in its target. A power failure or another machine may lack some.
 pub(in crate::commands) fn seen_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
     Ok(folder.versions_path(member)?.with_extension("seen"))
+}
+
+/// The file with the update times that the comparison of `--replace` has read. Another machine and earlier releases lack it.
+pub(in crate::commands) fn compared_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
+    Ok(folder.versions_path(member)?.with_extension("compared"))
 }
 
 /// The target of a job. Without a resolver, which a new collection does not need, it is an ordinary sink.
@@ -106,7 +113,27 @@ impl Target<'_> {
         existing: ExistingObjects,
         updated_until: Option<i64>,
     ) -> Result<ConflictSink> {
-        let resolver = || Resolver::new(self, existing, updated_until).map(Arc::new);
+        self.resolving_in(Scope::All, sink, existing, updated_until)
+    }
+
+    /// Like [`Target::resolving`], but leaves all existing objects to a second pass.
+    pub fn creating(
+        &self,
+        sink: CollectionSink,
+        existing: ExistingObjects,
+        updated_until: Option<i64>,
+    ) -> Result<ConflictSink> {
+        self.resolving_in(Scope::Missing, sink, existing, updated_until)
+    }
+
+    fn resolving_in(
+        &self,
+        scope: Scope,
+        sink: CollectionSink,
+        existing: ExistingObjects,
+        updated_until: Option<i64>,
+    ) -> Result<ConflictSink> {
+        let resolver = || Resolver::new(self, existing, updated_until, scope).map(Arc::new);
         Ok(ConflictSink {
             sink,
             resolver: self.rules.merge.then(resolver).transpose()?,
@@ -122,6 +149,7 @@ fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
         Decision::Leave | Decision::Adopt => receipt.conflicts.equal += 1,
         Decision::Complete | Decision::Overwrite => receipt.conflicts.overwritten += 1,
         Decision::Keep => receipt.conflicts.kept += 1,
+        Decision::Later => {}
         Decision::Reject | Decision::Deleted => {
             let is_deleted = decision == Decision::Deleted;
             let reason = if is_deleted {
@@ -135,7 +163,7 @@ fn add_decision(applied: &mut Applied, key: Key, decision: Decision) {
             return applied.rejects.push(Reject { key, reason });
         }
     }
-    if matches!(decision, Decision::Leave | Decision::Keep) {
+    if matches!(decision, Decision::Leave | Decision::Keep | Decision::Later) {
         applied.left.push(key);
     }
 }

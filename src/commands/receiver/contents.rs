@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::Result;
@@ -11,7 +12,7 @@ use crate::model::{Beacon, Key, Times};
 use crate::pipe::{Vector, Visit, Walk};
 
 /// The content of an object. The default differs from that of any object.
-#[derive(Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(in crate::commands) struct Content {
     /// The hash of everything except `references` and `computed`.
     hash: [u8; 32],
@@ -21,6 +22,7 @@ pub(in crate::commands) struct Content {
     lists: BTreeMap<String, String>,
     /// The hash of each vector that the target may compute.
     computed: BTreeSet<[u8; 32]>,
+    #[serde(skip)]
     pub times: Times,
 }
 
@@ -51,6 +53,11 @@ impl Content {
 
     pub fn has_references(&self) -> bool {
         !self.references.is_empty()
+    }
+
+    /// Each property with references, and its list as JSON.
+    pub fn lists(&self) -> &BTreeMap<String, String> {
+        &self.lists
     }
 
     /// True if an existing object has these contents, and no list of references that differs. It may lack lists.

@@ -139,10 +139,15 @@ pub(in crate::commands) async fn cancel_targets(
     let all = Created::all(folder, state)?;
     match remove {
         true => remove_created(session, client, &all, state).await?,
-        false => all.iter().for_each(|Created { name, .. }| {
-            let note = kept(name);
-            session.reporter.event(&Event::Note(&note));
-        }),
+        false => {
+            for Created { name, .. } in &all {
+                let note = match client.collection(name).await {
+                    Ok(Collection::Missing) => format!("collection `{name}` does not exist"),
+                    _ => kept(name),
+                };
+                session.reporter.event(&Event::Note(&note));
+            }
+        }
     }
     // A collection that was never created, or was just deleted, has no settings to restore.
     let changed = obligations::changed_collections(&obligations::owed_at(folder, client)?)?;

@@ -236,14 +236,24 @@ impl Existing<'_> {
                 .await?;
         }
         let has_committed = match &same {
-            // The objects of other shares are there, too. The count at the end shows that all have met one collection.
-            Same::Unknown(Doubt::NoMarks(_)) if PLANNED.is_in(state) => return Ok(Fate::Continues),
+            // A share begins without witnesses.
+            Same::Unknown(Doubt::NoMarks(_)) if PLANNED.is_in(state) => false,
             // A collection that the job has created can still be identified by its objects.
             Same::Unknown(_) if self.rules.merge && JOURNAL_LOST.is_in(state) => true,
             Same::Unknown(_) => tally(&folder.open_store()?.job).batches > 0,
             _ => true,
         };
+        let of_others = || {
+            let why = format!("collection `{name}` holds objects that do not belong to the job");
+            let verb = self.rules.words.verb;
+            refused(state, &why).with_hint(format!(
+                "{verb} under another name, or delete the collection yourself"
+            ))
+        };
         if !has_committed && PLANNED.is_in(state) {
+            if !self.rules.merge && !session.is_moved && !holds_nothing_of_others(found).await? {
+                return Err(of_others());
+            }
             // A share that was killed while it repeated its first batch has left outdated witnesses.
             marks.witnesses.clear();
             return marks.save(folder).map(|()| Fate::Continues);
@@ -277,14 +287,7 @@ impl Existing<'_> {
                     record_move(session, folder, state, client, name, &same).await?;
                     Ok(Fate::Continues)
                 }
-                false => Err(refused(
-                    state,
-                    &format!("collection `{name}` holds objects that do not belong to the job"),
-                )
-                .with_hint(format!(
-                    "{} under another name, or delete the collection yourself",
-                    self.rules.words.verb
-                ))),
+                false => Err(of_others()),
             },
         }
     }

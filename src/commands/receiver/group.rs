@@ -1,6 +1,7 @@
 //! What jobs share that write several collections: a failing one stops only those that refer to it.
 
 use crate::commands::receiver::Target;
+use crate::commands::session::notes::{RESUMED, STORED};
 use crate::commands::session::{is_forbidden, is_refusal};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
@@ -108,6 +109,11 @@ pub(in crate::commands) async fn take_back_all(targets: Vec<&Target<'_>>, error:
     }
     for target in targets {
         let take_back = async {
+            let may_have_stored =
+                target.indexing.mender.has_stored() || RESUMED.is_in(&target.folder.state()?);
+            if target.rules.merge && may_have_stored {
+                target.folder.update_state(|state| STORED.set(state))?;
+            }
             target.take_back(error).await?;
             target.disclaim().await
         };

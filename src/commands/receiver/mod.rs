@@ -4,6 +4,7 @@
 //! This module does not know where definition, tenants and aliases come from. It changes only collections that are
 //! identified as the job's, and records temporary changes before it makes them.
 
+mod absent;
 mod alias;
 mod batch;
 mod by_hand;
@@ -21,6 +22,7 @@ mod group;
 mod index_type;
 mod indexing;
 mod left;
+mod leftovers;
 mod modules;
 mod plan;
 mod properties;
@@ -47,9 +49,10 @@ pub(super) use alias::look_up_alias;
 pub(super) use batch::{Unwritten, apply_page};
 pub(super) use by_hand::put_by_hand;
 pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
+pub(super) use conflicts::overwrite::{OverwriteSink, PlainSinks};
 pub(super) use conflicts::{
-    ConflictSink, ExistingObjects, FoundConflicts, OTHER_WRITERS, STAYS_DELETED, refuse_conflict,
-    refuse_conflicts, seen_path,
+    ConflictSink, ExistingObjects, FoundConflicts, OTHER_WRITERS, STAYS_DELETED, compared_path,
+    refuse_conflict, refuse_conflicts, seen_path,
 };
 pub(super) use contents::{Content, ContentHasher};
 pub(super) use created::{Created, cancel_targets, has_only_active_tenants};
@@ -65,6 +68,7 @@ pub(super) use group::{
 };
 pub(super) use indexing::Indexing;
 pub(super) use left::changes_since;
+pub(super) use leftovers::tidy;
 pub(super) use modules::check_modules;
 pub(super) use plan::{ConflictCounts, describe_existence};
 pub(super) use properties::{Additions, check_merge};

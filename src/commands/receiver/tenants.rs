@@ -56,10 +56,15 @@ impl Target<'_> {
     pub async fn prepare_tenants(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
         let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
         let inactive = inactive.map(|it| Tenant::named(&it.name));
-        let unused = inactive.filter(|it| !made.active.contains(it)).collect();
-        self.inactive.adopt(unused).await?;
+        let unused = inactive.filter(|it| !self.was_in_use(made, it)).collect();
+        self.inactive.adopt(unused, self.rules.merge).await?;
         tenants.retain(|it| !self.inactive.has(&Tenant::named(&it.name)));
         self.make_tenants(tenants).await
+    }
+
+    /// True if the tenant was active before the job, and not because of a job that this one has replaced.
+    fn was_in_use(&self, made: &Made, tenant: &Tenant) -> bool {
+        made.active.contains(tenant) && !self.inactive.has(tenant)
     }
 
     /// Creates the tenants as active; they get their final states at the end.
@@ -123,7 +128,7 @@ impl Target<'_> {
     /// Deactivates those of these tenants that are to be inactive, unless they were active before the job.
     async fn deactivate(&self, made: &Made, mut tenants: Vec<TenantState>) -> Result<()> {
         tenants.retain(|tenant| tenant.status == TenantStatus::Cold);
-        let was_active = |tenant: &TenantState| made.active.contains(&Tenant::named(&tenant.name));
+        let was_active = |tenant: &TenantState| self.was_in_use(made, &Tenant::named(&tenant.name));
         let (in_use, others): (Vec<_>, Vec<_>) = tenants.into_iter().partition(was_active);
         if !in_use.is_empty() {
             let names: Vec<&str> = in_use.iter().map(|tenant| tenant.name.as_str()).collect();

@@ -1,7 +1,5 @@
 //! Cancels an unfinished restore.
 
-mod leftovers;
-
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -9,14 +7,14 @@ use crate::commands::inventory::reading;
 use crate::commands::live::identity::check_address;
 use crate::commands::live::indexes;
 use crate::commands::live::tenants::record::TenantRecord;
-use crate::commands::receiver::{Created, cancel_targets};
+use crate::commands::receiver::{cancel_targets, tidy};
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{forget, remove};
 use crate::commands::session::server::Server;
-use crate::error::{Kind, Result};
+use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::CollectionName;
-use crate::weaviate::{Collection, Role};
+use crate::weaviate::Role;
 
 /// The collections are kept, unless `remove_target` is set and the job created them. `archives` are those of the job.
 pub(in crate::commands) async fn cancel(
@@ -27,12 +25,8 @@ pub(in crate::commands) async fn cancel(
     remove_target: bool,
 ) -> Result<()> {
     let (state, folder) = (&folder.state()?, Arc::new(folder));
-    if !remove_target && !state.is_done {
-        // A job can be cancelled although its journal is damaged or its server is gone. The last note then applies.
-        match Box::pin(leftovers::tidy(session, server, &folder)).await {
-            Err(error) if error.kind() == Kind::Interrupted => return Err(error),
-            _ => {}
-        }
+    if !remove_target {
+        tidy(session, server, &folder).await?;
     }
     if indexes::has_nudges(&folder)?
         || !folder.obligations()?.is_empty()
@@ -40,21 +34,8 @@ pub(in crate::commands) async fn cancel(
     {
         let client = server.client(Role::Target)?;
         check_address(session, state, &client)?;
-        let mut missing = Vec::new();
-        for created in Created::all(&folder, state)?
-            .iter()
-            .filter(|_| !remove_target)
-        {
-            if let Ok(Collection::Missing) = client.collection(created.name()).await {
-                missing.push(created.name().clone());
-            }
-        }
-        let kept = |name: &CollectionName| {
-            if missing.contains(name) {
-                return format!("collection `{name}` does not exist");
-            }
-            format!("the partly restored collection `{name}` is kept")
-        };
+        let kept =
+            |name: &CollectionName| format!("the partly restored collection `{name}` is kept");
         indexes::put_back(session, &client, &folder).await?;
         cancel_targets(session, &client, (&folder, state), (remove_target, kept)).await?;
     }

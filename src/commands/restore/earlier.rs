@@ -2,16 +2,24 @@
 
 use std::collections::BTreeSet;
 
+use crate::archive::Selection;
 use crate::commands::compare::diff;
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::is_home;
+use crate::commands::listing::pages::Pages;
+use crate::commands::live::handle::Handle;
+use crate::commands::live::identity::{is_home, spread_witnesses};
+use crate::commands::live::obligations::definition::active;
 use crate::commands::receiver::has_only_active_tenants;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
+use crate::commands::session::shares::PLANNED;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, JobKind, Tally};
-use crate::model::Definition;
+use crate::model::{Definition, Tenant};
+use crate::pipe::{Budget, Source};
+
+const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 pub(super) async fn recognise(
     session: &Session,
@@ -41,8 +49,10 @@ pub(super) async fn recognise(
         true => job.tally,
         false => job.tally_of(planned.member),
     };
-    let holds_nothing_of_others =
-        async |found: &Definition| holds_nothing_of_others(session, planned, found).await;
+    let holds_nothing_of_others = async |found: &Definition| match PLANNED.is_in(&earlier.state) {
+        true => Box::pin(begins_with_archived_objects(session, planned, found)).await,
+        false => holds_nothing_of_others(session, planned, found).await,
+    };
     let existing = planned.existing(session);
     existing
         .recognise(earlier, tally, holds_nothing_of_others)
@@ -81,6 +91,42 @@ async fn holds_nothing_of_others(
         keeps: false,
     };
     diff::is_part_of(session, part).await
+}
+
+/// True if the archive has one of the first objects of the collection, or if there are none. A share cannot compare all
+/// objects, because other shares are writing them.
+async fn begins_with_archived_objects(
+    session: &Session,
+    planned: &ArchivePlan,
+    found: &Definition,
+) -> Result<bool> {
+    let live = Handle::new(session, &planned.client, &planned.name, found);
+    let tenants = match found.has_tenants()? {
+        true => active(&live.server().tenants(&live.name).await?),
+        false => vec![Tenant::NONE],
+    };
+    let first = spread_witnesses(&live, &tenants).await?;
+    if first.is_empty() {
+        return Ok(true);
+    }
+    let source = planned.archive.source().only(Selection {
+        objects: Some(first.into_iter().map(|it| it.key).collect()),
+        ..planned.selection.clone()
+    });
+    let mut pages = Pages::of(
+        &live.policy,
+        "read the archive",
+        &source,
+        source.lanes(),
+        PAGE,
+    );
+    while let Some(page) = pages.next().await? {
+        session.stop.check()?;
+        if !page.keys.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl RestoreOperation<'_> {

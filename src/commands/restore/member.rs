@@ -17,7 +17,8 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::receiver::{
-    ConflictSink, ContentHasher, ExistingObjects, Target, Wording, refuse_conflict,
+    ConflictSink, ContentHasher, ExistingObjects, OverwriteSink, PlainSinks, Target, Wording,
+    refuse_conflict,
 };
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
@@ -124,8 +125,8 @@ impl Member<'_> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
-    /// The sink of the first pass.
-    pub fn sink(&self, job: &Job, facts: &MemberFacts) -> Result<ConflictSink> {
+    /// The sink of the first pass. With `only_creates`, it leaves existing objects to the second one.
+    pub fn sink(&self, job: &Job, facts: &MemberFacts, only_creates: bool) -> Result<ConflictSink> {
         let sink = self.object_sink(facts)?;
         let has_begun = |lane: &Lane| lane.seq > 0 || lane.intent.is_some();
         let mut lanes = job.lanes.iter().filter(|lane| lane.member == self.number);
@@ -133,13 +134,34 @@ impl Member<'_> {
             true => sink,
             false => sink.beginning_with(facts.taken()?.expected),
         };
-        let until = OVERWRITE_UNTIL
-            .of_member(self.number)
-            .of(&self.target.folder.state()?)?;
-        let sink = self
-            .target
-            .resolving(sink, self.existing_objects(facts)?, until)?;
+        let (existing, until) = (self.existing_objects(facts)?, self.overwrite_until()?);
+        let sink = match only_creates {
+            true => self.target.creating(sink, existing, until)?,
+            false => self.target.resolving(sink, existing, until)?,
+        };
         Ok(sink.listing_in(self.stored_keys()?))
+    }
+
+    /// The sink for the existing objects that the first pass has left.
+    pub fn overwrite_sink(&self, facts: &MemberFacts) -> Result<OverwriteSink> {
+        let plain = PlainSinks {
+            objects: self.object_sink(facts)?,
+            references: self.second_pass_sink(facts)?,
+        };
+        let (made, existing) = (&facts.made()?.definition, self.existing_objects(facts)?);
+        self.target.overwriting(
+            made,
+            &self.renames,
+            plain,
+            existing,
+            self.overwrite_until()?,
+        )
+    }
+
+    fn overwrite_until(&self) -> Result<Option<i64>> {
+        OVERWRITE_UNTIL
+            .of_member(self.number)
+            .of(&self.target.folder.state()?)
     }
 
     /// Compares archived objects with those of the target.
@@ -180,35 +202,34 @@ impl Member<'_> {
         }
     }
 
-    /// The source and the sink of the second pass, which writes references.
-    pub fn reference_ends(
-        &self,
-        job: &Job,
-        facts: &MemberFacts,
-    ) -> Result<(ReferenceSource, ReferenceSink)> {
-        let taken = facts.taken()?;
+    /// The source of the second pass.
+    pub fn reference_source(&self, job: &Job, facts: &MemberFacts) -> Result<ReferenceSource> {
         let source = self.archive.source().only(self.selection(facts)?);
-        let source = ReferenceSource::new(source, job, self.number);
-        let target = &self.target;
+        Ok(ReferenceSource::new(source, job, self.number))
+    }
+
+    /// The sink that adds references to the objects that the job has written without them.
+    pub fn second_pass_sink(&self, facts: &MemberFacts) -> Result<ReferenceSink> {
+        let (taken, target) = (facts.taken()?, &self.target);
         let sink = self.reference_sink(facts)?;
         let sink = match self.is_resumed {
             true => sink.after_an_earlier_run(),
             false => sink,
         };
         if self.request.retry.is_some() {
-            return Ok((source, sink.keeping_others()));
+            return Ok(sink.keeping_others());
         }
         // Otherwise an object may differ from the archived one although nobody has written it.
         let is_stored_as_archived =
             self.archive.is_ours() && !self.request.force_schema && self.request.reshape.is_empty();
         if self.request.merge && is_stored_as_archived {
-            return Ok((source, self.compared_objects(facts, false)?.watching(sink)));
+            return Ok(self.compared_objects(facts, false)?.watching(sink));
         }
         // An object that existed before or comes twice in the archive may already have references.
         let may_have_some = self.request.merge || taken.repeated > 0;
         Ok(match may_have_some || !target.may_append() {
-            true => (source, sink),
-            false => (source, sink.appending_to_new_objects()),
+            true => sink,
+            false => sink.appending_to_new_objects(),
         })
     }
 

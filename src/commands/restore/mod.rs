@@ -23,6 +23,7 @@ mod request;
 mod retry;
 mod rollback;
 mod searchable;
+mod second_pass;
 mod switch;
 mod verb;
 
@@ -729,5 +730,6 @@ fn verb<'a>(
         judged: Mutex::default(),
         finished: Mutex::default(),
         damaged: Mutex::default(),
+        has_made_room: OnceCell::new(),
     })
 }

@@ -17,17 +17,33 @@ use crate::sync::Mutex;
 pub(super) struct ReferenceSource {
     source: ArchiveSource,
     written: WrittenObjects,
+    shows_all: bool,
 }
 
 impl ReferenceSource {
     /// For one collection of `job`.
     pub fn new(source: ArchiveSource, job: &Job, member: Member) -> Self {
         let written = WrittenObjects::of(job, member);
-        ReferenceSource { source, written }
+        ReferenceSource {
+            source,
+            written,
+            shows_all: false,
+        }
+    }
+
+    /// For a sink that tells the written objects from the others itself.
+    pub fn showing_all(self) -> Self {
+        ReferenceSource {
+            shows_all: true,
+            ..self
+        }
     }
 
     /// The page starts after `cursor`.
     fn filter(&self, lane: &Lane, cursor: &Cursor, page: Page) -> Page {
+        if self.shows_all {
+            return page;
+        }
         let written = PropertiesOf(self.written.of_page(lane, cursor, &page));
         let objects = Arc::new(Masked(page.objects, written));
         Page { objects, ..page }
@@ -68,7 +84,7 @@ impl Source for ReferenceSource {
 }
 
 /// The objects that the first pass has written, by their position in its lanes.
-struct WrittenObjects {
+pub(super) struct WrittenObjects {
     lanes: Vec<WrittenLane>,
     /// The number of objects before a cursor, for the cursors that may be requested next.
     places: Mutex<HashMap<LaneId, Vec<(Cursor, u64)>>>,
@@ -91,7 +107,7 @@ impl WrittenLane {
 }
 
 impl WrittenObjects {
-    fn of(job: &Job, member: Member) -> Self {
+    pub fn of(job: &Job, member: Member) -> Self {
         let is_it = |lane: &&Lane| lane.pass == Pass::Objects && lane.member == member;
         let lanes = job.lanes.iter().filter(is_it).map(|lane| {
             let (mut at, mut batches) = (0, Vec::new());
@@ -120,8 +136,13 @@ impl WrittenObjects {
         let first = self.place(lane, cursor);
         let end = first + page.keys.len() as u64;
         self.note(lane.id, (cursor.clone(), first), (page.end.clone(), end));
+        self.starting_at(lane, first, page)
+    }
+
+    /// The same for a page whose first object has this position in its lane.
+    pub fn starting_at(&self, lane: &Lane, first: u64, page: &Page) -> Vec<bool> {
         let written = self.lanes.iter().find(|one| one.bounds == lane.bounds);
-        (first..end)
+        (first..first + page.keys.len() as u64)
             .map(|at| written.is_some_and(|written| written.has(at)))
             .collect()
     }

@@ -28,8 +28,12 @@ impl Member<'_> {
         verdict = verdict.max(self.judge_absent(notes)?);
         notes.extend(dangling_note(facts.dangling));
         if references.rejected > facts.dangling {
+            let what = match self.target.rules.replaces() {
+                true => "not written, or without their references:",
+                false => "references not written: those of",
+            };
             notes.push(format!(
-                "references not written: those of {}; rejects.jsonl has the reasons",
+                "{what} {}; rejects.jsonl has the reasons",
                 counted(references.rejected, "object")
             ));
             if tally.rejected == 0 {
@@ -159,13 +163,6 @@ impl Member<'_> {
             ));
             verdict = Verdict::Different;
         }
-        // If the collection already held objects, the counts only show that it did not shrink. An object
-        // that an application has deleted may be among the rejected ones.
-        let least = if before == 0 || self.request.replace {
-            stored
-        } else {
-            before.saturating_sub(rejected + absent).max(stored)
-        };
         if !facts.deactivated.is_empty() {
             let names: Vec<&str> = facts.deactivated.iter().map(Tenant::as_str).collect();
             notes.push(format!(
@@ -177,11 +174,11 @@ impl Member<'_> {
         if let Some(note) = shortfall_note(facts, rejected + absent) {
             notes.push(note);
             verdict = Verdict::Different;
-        } else if after < least && facts.deactivated.is_empty() {
+        } else if after < stored && facts.deactivated.is_empty() {
             notes.push(format!(
                 "the collection holds {}, expected at least {}",
                 counted(after, "object"),
-                grouped(least)
+                grouped(stored)
             ));
             verdict = Verdict::Different;
         } else if before == 0 && after > accepted + rejected && !self.request.replace {

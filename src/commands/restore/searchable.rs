@@ -50,6 +50,25 @@ impl Member<'_> {
         };
         target.make_searchable(&restored, Some(tenants)).await
     }
+
+    /// If the count is lower than what is known explains, finds the objects that are missing.
+    pub(super) async fn explain_shortfall(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+        let (tally, absent) = (job.tally_of(self.number), self.target.absent()?.count);
+        let in_tenants: u64 = facts.shortfalls.iter().map(|it| it.1).sum();
+        let is_short = in_tenants > tally.rejected + absent
+            || facts.counted()? + facts.taken()?.repeated + absent < tally.accepted;
+        if !is_short || self.is_without_objects() {
+            return Ok(());
+        }
+        let restored = Restored {
+            member: self,
+            facts,
+            accepted: tally.accepted,
+            keys: OnceCell::new(),
+        };
+        let (made, written) = (&facts.made()?.definition, restored.written().await?);
+        self.target.find_absent(made, written).await
+    }
 }
 
 struct Restored<'a> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
 use crate::commands::live::tenants::sink::ActivatingSink;
 use crate::commands::receiver::{
@@ -12,6 +13,7 @@ use crate::commands::restore::dangling::find_dangling;
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts, Stage};
 use crate::commands::restore::member::Member;
 use crate::commands::restore::replace::deletion::delete_surplus;
+use crate::commands::restore::second_pass;
 use crate::commands::session::add_to_report;
 use crate::commands::session::notes::SERVER_TIME;
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
@@ -35,6 +37,8 @@ pub(super) struct Restore<'a> {
     pub finished: Mutex<Vec<Finished>>,
     /// The collections whose archives have failed their check in this run.
     pub damaged: Mutex<Vec<job::Member>>,
+    /// Set once this run has deleted the surplus early: true if there was any.
+    pub has_made_room: OnceCell<bool>,
 }
 
 impl<'a> Restore<'a> {
@@ -257,7 +261,10 @@ async fn run_one(
                 .await?;
         }
         Stage::MakeSearchable => Box::pin(member.make_searchable(job, facts)).await?,
-        Stage::Count => member.count(facts).await?,
+        Stage::Count => {
+            member.count(facts).await?;
+            Box::pin(member.explain_shortfall(job, facts)).await?;
+        }
         Stage::Verify if member.is_to_be_verified()? => {
             if member.target.doubts_earlier_writes()? {
                 Box::pin(member.make_searchable(job, facts)).await?;
@@ -367,23 +374,11 @@ impl Verb for Restore<'_> {
     async fn ends(&self, pass: Pass, job: &Job, facts: &RestoreFacts) -> Result<Ends> {
         let (mut expected, mut sources, mut sinks) = (0, Vec::new(), Vec::new());
         if pass == Pass::References {
-            let group: Vec<_> = self.members.iter().map(|it| &it.target).collect();
-            let (mut sources, mut sinks) = (Vec::new(), Vec::new());
-            for (member, facts) in self.open(job, facts) {
-                if member.has_references()? {
-                    let (source, sink) = member.reference_ends(job, facts)?;
-                    expected += facts.taken()?.expected;
-                    sources.push((member.number, source));
-                    let needed = member.target.needed_for_references(&group);
-                    sinks.push((member.number, ActivatingSink::new(sink, needed)));
-                }
-            }
             if let Some(member) = self.members.first() {
                 let doing = "write the references";
                 member.session.reporter.event(&Event::Stage { doing });
             }
-            let ends = Ends::new(Group::of(sources), Group::of(sinks));
-            return Ok(ends.expecting(Some(expected)));
+            return second_pass::ends(&self.members, self.open(job, facts).collect(), job).await;
         }
         let (state, mut of_shares) = (self.folder.state()?, None::<Vec<_>>);
         for (member, facts) in self.open(job, facts) {
@@ -398,7 +393,7 @@ impl Verb for Restore<'_> {
                 of_shares.get_or_insert_default().extend(lanes);
             }
             sources.push((member.number, source));
-            let sink = member.sink(job, facts)?;
+            let sink = member.sink(job, facts, second_pass::overwrites(member, &self.members)?)?;
             let sink = ActivatingSink::new(sink, vec![member.target.inactive.clone()]);
             sinks.push((member.number, sink.expecting(facts.objects_by_tenant()?)));
             expected += objects;
@@ -417,6 +412,23 @@ impl Verb for Restore<'_> {
             },
         );
         Ok(ends.expecting(Some(expected)).with_lanes(of_shares))
+    }
+
+    async fn make_room(&self, job: &Job, facts: &RestoreFacts) -> Result<bool> {
+        let delete = Box::pin(async {
+            let mut gone = 0;
+            let open = Vec::from_iter(self.open(job, facts));
+            for (member, facts) in open {
+                if member.request.replace {
+                    let made = &facts.made()?.definition;
+                    gone += delete_surplus(&member.target, made, member.number)
+                        .await?
+                        .gone;
+                }
+            }
+            Ok::<_, Error>(gone > 0)
+        });
+        self.has_made_room.get_or_try_init(|| delete).await.copied()
     }
 
     fn summary(&self, job: &Job, facts: &RestoreFacts) -> Result<Summary> {

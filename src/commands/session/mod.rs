@@ -308,7 +308,9 @@ impl Session {
         };
         // Batches in which every object was rejected have changed nothing.
         let has_changed = match state.spec.identity.kind {
-            JobKind::Restore | JobKind::Copy => state.tally.accepted > 0,
+            JobKind::Restore | JobKind::Copy => {
+                state.tally.accepted > 0 || notes::STORED.is_in(&state)
+            }
             _ => state.tally.batches > 0,
         };
         let is_needed = has_changed || !owed.is_empty() || PLANNED.is_in(&state);
@@ -333,8 +335,8 @@ impl Session {
         };
         // Keeps a more specific text, such as the path of a definition.
         let error = match error.kept() {
-            Some(_) => error,
-            None => error.with_kept(kept(&state, &state.tally)),
+            Some(_) if !denies_writes(&error) || state.tally.accepted == 0 => error,
+            _ => error.with_kept(kept(&state, &state.tally)),
         };
         match error.kind() {
             Kind::Interrupted | Kind::Exhausted if SHARE.is_in(&state) => {
@@ -369,6 +371,14 @@ pub(super) fn is_refusal(error: &Error) -> bool {
     matches!(
         error.kind(),
         Kind::SourceRefused | Kind::TargetRefused | Kind::Incompatible
+    )
+}
+
+/// True if the error says that nothing was written. A check says so without knowing of earlier writes.
+pub(super) fn denies_writes(error: &Error) -> bool {
+    matches!(
+        error.kept(),
+        Some("nothing was written" | "no object was written")
     )
 }
 

@@ -16,6 +16,8 @@ pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
 pub(in crate::commands) const REPLACES: Flag = Flag::named("replaces a job");
 /// The id of that job. Both exist for a moment.
 pub(in crate::commands) const REPLACED_JOB: Note<String> = Note::named("replaced job");
+/// A batch that was not finished may have stored objects in a collection that existed before.
+pub(in crate::commands) const STORED: Flag = Flag::named("stored objects");
 /// True if the last run has `--no-wait-for-index`.
 pub(in crate::commands) const SKIPS_INDEX_WAIT: Note<bool> = Note::named("skips index wait");
 

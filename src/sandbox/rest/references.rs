@@ -135,6 +135,7 @@ fn check_target(
             .map(drop)
             .map_err(|text| format!("determine shard: {text}"));
     }
+    beacon::check_tenant(data, target, tenant)?;
     match beacon::exists(data, property, target, tenant) {
         true => Ok(()),
         false => Err(format!(
@@ -375,6 +376,8 @@ fn check_batch_target(
     let Some(class) = target.class.as_ref().filter(|_| with_tenants) else {
         return Ok(());
     };
+    beacon::check_tenant(data, target, tenant)
+        .map_err(|text| format!("target: get object {class}/{}: {text}", target.id))?;
     let tenant = if data.class(class).is_some_and(Class::has_tenants) {
         tenant
     } else {

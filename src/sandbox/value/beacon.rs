@@ -87,6 +87,7 @@ pub(in crate::sandbox) fn write_all(
     let mut beacons = Vec::new();
     for item in items {
         let target = Target::parse(item.text_of("beacon"))?.completed(Some(property));
+        check_tenant(data, &target, tenant).map_err(|text| format!("invalid cref: {text}"))?;
         if !exists(data, property, &target, tenant) {
             let place = format!("invalid cref: 'cref' {class}:{}", property.name);
             return Err(format!("{place}: no object with id {} found", target.id));
@@ -104,6 +105,25 @@ pub(in crate::sandbox) fn write_beacons(out: &mut String, beacons: &[String]) {
         write::string(out, beacon);
         out.push('}');
     });
+}
+
+/// Refuses a target whose tenant is missing or inactive. A class that activates tenants automatically accepts the latter.
+pub(in crate::sandbox) fn check_tenant(
+    data: &Data,
+    target: &Target,
+    tenant: &str,
+) -> Result<(), String> {
+    let class = target.class.as_ref().and_then(|class| data.class(class));
+    let Some(class) = class.filter(|class| class.has_tenants() && !tenant.is_empty()) else {
+        return Ok(());
+    };
+    if class.tenancy("autoTenantActivation") && class.partitions.contains_key(tenant) {
+        return Ok(());
+    }
+    let found = class.partition(tenant);
+    found
+        .map(drop)
+        .map_err(|text| format!("determine shard: {text}"))
 }
 
 /// True if the target is stored, in its tenant or in a class without tenants. A class in the beacon is used even if

@@ -47,6 +47,12 @@ impl PropertyRules {
         }
     }
 
+    /// Has references written as they are. Otherwise they are left out.
+    pub(in crate::weaviate) fn keep_references(&mut self) {
+        self.rules
+            .retain(|_, rule| !matches!(rule, Rule::Reference));
+    }
+
     pub(in crate::weaviate) fn spell(&self, name: &str, json: &str) -> Result<Spelling> {
         let Some(rule) = self.rules.get(name) else {
             return Ok(Spelling::AsRead);

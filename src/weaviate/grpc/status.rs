@@ -46,6 +46,7 @@ impl Client {
             .with_hint("grant the key the permissions listed in docs/reference/permissions.md"),
             Code::ResourceExhausted if !status.details().is_empty() => {
                 refused("has reached a usage limit")
+                    .of_object_limit(String::from_utf8_lossy(status.details()).contains("objects"))
                     .with_hint("raise the usage limit of the server; retrying does not help")
             }
             Code::DeadlineExceeded => {

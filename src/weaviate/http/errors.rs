@@ -50,6 +50,7 @@ impl Client {
             413 => Error::new(self.role().refused(), message("rejects the request as too large")).with_reaction(Reaction::TooLarge),
             429 if reply.is_usage_limit() => {
                 Error::new(self.role().refused(), message("has reached a usage limit"))
+                    .of_object_limit(reply.is_object_limit())
                     .with_hint("raise the usage limit of the server; retrying does not help")
             }
             400 if was_cut(&said) => Error::timed_out(message("received an incomplete request")),

@@ -76,6 +76,11 @@ impl Reply {
         self.start().contains("USAGE_LIMIT_EXCEEDED")
     }
 
+    /// True if that limit is the number of objects.
+    pub fn is_object_limit(&self) -> bool {
+        self.start().contains(r#""limit":"objects""#)
+    }
+
     /// Set if a limit on requests may have refused this one.
     pub fn limit(&self) -> Option<Limit> {
         match self.status {

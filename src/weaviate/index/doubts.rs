@@ -67,6 +67,11 @@ impl Doubts {
         open.map(|(key, _)| key.clone()).collect()
     }
 
+    /// The objects whose write has begun and is not known to have ended.
+    pub fn unfinished(&self) -> &BTreeSet<Key> {
+        &self.unfinished
+    }
+
     /// Every object that this record names, sorted.
     pub(super) fn keys(&self) -> BTreeSet<Key> {
         self.nudges

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -41,6 +41,7 @@ pub(crate) struct Mender {
     indexes: Mutex<Arc<Indexes>>,
     doubts: Mutex<Doubts>,
     save: SaveDoubts,
+    has_stored: AtomicBool,
 }
 
 impl Mender {
@@ -59,6 +60,7 @@ impl Mender {
             indexes: Mutex::new(Arc::new(Indexes::of(definition)?)),
             doubts: Mutex::new(doubts),
             save,
+            has_stored: AtomicBool::new(false),
         })
     }
 
@@ -75,6 +77,16 @@ impl Mender {
     /// True if a module computes the vectors that an object lacks.
     pub(in crate::weaviate) fn has_vectorizer(&self) -> bool {
         !self.indexes().modules.is_empty()
+    }
+
+    /// Called when a batch may have stored an object, whatever becomes of the batch.
+    pub(in crate::weaviate) fn note_stored(&self) {
+        self.has_stored.store(true, Ordering::Relaxed);
+    }
+
+    /// True after [`Mender::note_stored`] in this run.
+    pub fn has_stored(&self) -> bool {
+        self.has_stored.load(Ordering::Relaxed)
     }
 
     fn record(&self, change: impl FnOnce(&mut Doubts)) -> Result<()> {

@@ -26,8 +26,10 @@ pub(super) enum Answer {
     Refused(String),
 }
 
-/// Errors about a tenant, which concern more than one object.
-const OF_TENANT: [&str; 2] = ["tenant not found", "tenant not active"];
+/// True if a refusal concerns a tenant, and so more than one object. No call writes a reference into such a tenant.
+pub(crate) fn is_about_tenant(words: &str) -> bool {
+    words.contains("tenant not found") || words.contains("tenant not active")
+}
 
 fn body(value: &Value) -> Option<Bytes> {
     Some(Bytes::from(value.to_string()))
@@ -104,9 +106,7 @@ impl Client {
             status if status == done => Ok(Answer::Done),
             status if status.is_success() => Err(self.unexpected(doing, reply)),
             StatusCode::NOT_FOUND => Ok(Answer::Missing),
-            _ if OF_TENANT.iter().any(|of| words.contains(of)) => {
-                Err(self.unexpected(doing, reply))
-            }
+            _ if is_about_tenant(&words) => Err(self.unexpected(doing, reply)),
             _ if is_passing(&words) => Err(Error::transient(format!(
                 "the server cannot {doing} now: {words}"
             ))),

@@ -97,7 +97,7 @@ struct Reference<'a> {
 }
 
 /// The targets in a value, or why it is invalid.
-fn targets(name: &str, json: &str, renames: &Renames) -> Result<Vec<String>, String> {
+pub(super) fn targets(name: &str, json: &str, renames: &Renames) -> Result<Vec<String>, String> {
     let references: Vec<Reference<'_>> = serde_json::from_str(json)
         .map_err(|_| format!("`{name}` does not hold a list of references"))?;
     let beacons = references.iter().map(|reference| &*reference.beacon);

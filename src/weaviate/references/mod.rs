@@ -12,12 +12,15 @@ mod definition;
 mod doubts;
 mod links;
 mod read_back;
+mod renamed;
 mod sink;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use calls::is_about_tenant;
 pub(crate) use definition::with_tenants;
 pub use definition::{
     referring, split_references, with_name, with_names, with_properties, without_references,
 };
+pub(crate) use renamed::Renaming;
 pub use sink::ReferenceSink;

@@ -17,7 +17,7 @@ use futures_util::future::join_all;
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::Lane;
-use crate::model::{Centroids, CollectionName, Definition, Renames};
+use crate::model::{Centroids, CollectionName, Definition, Key, Renames};
 use crate::pipe::{Appetite, Applied, Page, Portion, Sink};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
@@ -191,7 +191,7 @@ impl ReferenceSink {
             Answer::Refused(words) => words,
         };
         if is_in_doubt {
-            self.replace_lists(object).await?;
+            self.replace_lists(object, None).await?;
         }
         object.give_up(format!(
             "the server cannot compute its centroid vector: {why}"
@@ -268,15 +268,16 @@ impl ReferenceSink {
             if spare(batch, at_once).await? {
                 continue;
             }
-            let mut keys = HashSet::new();
+            let (mut keys, lookout) = (HashSet::new(), batch.lookout.as_deref());
             let all = batch.objects.iter_mut().enumerate();
             let open = all.filter(|(_, it)| is_unsent(it));
             // Of an object that comes twice, the later lists must be written last.
             let chosen = open
                 .take(at_once)
                 .take_while(|(_, it)| keys.insert(it.links.key.clone()));
-            let (places, calls): (Vec<_>, Vec<_>) =
-                chosen.map(|(at, it)| (at, self.replace_lists(it))).unzip();
+            let (places, calls): (Vec<_>, Vec<_>) = chosen
+                .map(|(at, it)| (at, self.replace_lists(it, lookout)))
+                .unzip();
             if places.is_empty() {
                 return Ok(());
             }
@@ -301,21 +302,37 @@ impl ReferenceSink {
     }
 
     /// Sends the lists of an object one after another. For each list, the server reads and writes the whole object,
-    /// so parallel requests would lose one of them.
-    async fn replace_lists(&self, object: &mut Object) -> Result<()> {
+    /// so parallel requests would lose one of them. The caller has asked the lookout before the first request.
+    async fn replace_lists(
+        &self,
+        object: &mut Object,
+        lookout: Option<&dyn Lookout>,
+    ) -> Result<()> {
         let mut next = match object.state {
             State::Unseen | State::New => 0,
             State::Replacing(next) => next,
             State::Unproven | State::Settled => return Ok(()),
         };
+        let mut later = None;
         while let Some(list) = object.links.lists.get(next) {
             object.state = State::Replacing(next);
+            if is_spared(std::mem::replace(&mut later, lookout), &object.links.key).await? {
+                object.give_up(REWRITTEN);
+                return Ok(());
+            }
             let replaced = self
                 .client
                 .replace_references(&self.name, &object.links.key, list);
             let answer = match replaced.await? {
-                Answer::Dangling => self.append_dangling(&mut object.links, next).await?,
-                answer => answer,
+                Answer::Dangling => {
+                    self.append_dangling(&mut object.links, next, lookout)
+                        .await?
+                }
+                answer => Some(answer),
+            };
+            let Some(answer) = answer else {
+                object.give_up(REWRITTEN);
+                return Ok(());
             };
             match answer {
                 Answer::Done => next += 1,
@@ -344,15 +361,26 @@ impl ReferenceSink {
 
     /// Appends references to missing objects, which the server refuses to replace. The property is removed first, so
     /// that a repetition creates no duplicates. With tenants, the server refuses even this. Then the other references
-    /// are written, and these are reported.
-    async fn append_dangling(&self, links: &mut Links, at: usize) -> Result<Answer> {
+    /// are written, and these are reported. `None` if the lookout spares the object.
+    async fn append_dangling(
+        &self,
+        links: &mut Links,
+        at: usize,
+        lookout: Option<&dyn Lookout>,
+    ) -> Result<Option<Answer>> {
         let list = links.lists[at].clone();
+        if is_spared(lookout, &links.key).await? {
+            return Ok(None);
+        }
         let removed = self
             .client
             .remove_references(&self.name, &links.key, &list.property);
         match removed.await? {
             Answer::Done => {}
-            answer => return Ok(answer),
+            answer => return Ok(Some(answer)),
+        }
+        if is_spared(lookout, &links.key).await? {
+            return Ok(None);
         }
         let alone = Links {
             key: links.key.clone(),
@@ -361,7 +389,7 @@ impl ReferenceSink {
         };
         let failures = self.client.append_references(&self.name, &[&alone]).await?;
         let Some(words) = failures.iter().flatten().next() else {
-            return Ok(Answer::Done);
+            return Ok(Some(Answer::Done));
         };
         let refused = failures.iter().flatten().count();
         let list = &mut links.lists[at];
@@ -372,10 +400,10 @@ impl ReferenceSink {
         ));
         let mut failures = failures.iter();
         list.targets.retain(|_| failures.next() == Some(&None));
-        Ok(match list.targets.is_empty() {
+        Ok(Some(match list.targets.is_empty() {
             true => Answer::Dangling,
             false => Answer::Done,
-        })
+        }))
     }
 
     /// True if the server accepts the references of another object, so that the failing object is the cause itself.
@@ -388,12 +416,7 @@ impl ReferenceSink {
         let other =
             others.find_map(|(_, other)| Some((&other.links.key, other.links.lists.first()?)));
         if let Some((key, list)) = other {
-            if let Some(lookout) = &batch.lookout
-                && !lookout
-                    .spared(vec![key.clone()])
-                    .await
-                    .is_ok_and(|it| it.is_empty())
-            {
+            if !matches!(is_spared(batch.lookout.as_deref(), key).await, Ok(false)) {
                 return false;
             }
             let replaced = self.client.replace_references(&self.name, key, list);
@@ -407,6 +430,13 @@ impl ReferenceSink {
 
 fn is_unsent(object: &Object) -> bool {
     !matches!(object.state, State::Unproven | State::Settled)
+}
+
+async fn is_spared(lookout: Option<&dyn Lookout>, key: &Key) -> Result<bool> {
+    match lookout {
+        Some(lookout) => Ok(!lookout.spared(vec![key.clone()]).await?.is_empty()),
+        None => Ok(false),
+    }
 }
 
 /// Gives up those of the next objects that must no longer be written. True if there are any.

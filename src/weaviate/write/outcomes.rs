@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use crate::count::counted;
-use crate::error::{Error, Reaction, Result};
+use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Key;
 use crate::weaviate::http::text::clean;
 use crate::weaviate::wire::protobuf::{Fields, Wire, malformed};
@@ -198,6 +198,10 @@ pub(in crate::weaviate) fn is_passing(reason: &str) -> bool {
 fn rejected(reason: String) -> Result<Outcome> {
     if is_module_busy(&reason) {
         return Ok(Outcome::Postponed(reason));
+    }
+    if reason.contains("objects count limit of") {
+        // The server refuses a request as a whole only if all its objects have met the limit.
+        return Err(Error::new(Kind::TargetRefused, reason).with_reaction(Reaction::Split));
     }
     if !is_passing(&reason) {
         return Ok(Outcome::Rejected(reason));

@@ -29,6 +29,7 @@ use crate::weaviate::api::properties::PropertyRules;
 use crate::weaviate::grpc::Method;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::mender::Mender;
+use crate::weaviate::references::Renaming;
 use crate::weaviate::wire::protobuf::Add;
 use crate::weaviate::write::outcomes::{Outcome, common_failure, of_grpc, of_rest, postponed};
 use crate::weaviate::write::request::{Language, Request, RequestWriter, Requirements};
@@ -68,6 +69,8 @@ pub struct CollectionSink {
     has_ttl: bool,
     /// `None` outside of a job, where nothing could record a nudge.
     repeats: Option<Repeats>,
+    /// Set if objects are sent with their references, which needs REST.
+    renaming: Option<Renaming>,
 }
 
 impl CollectionSink {
@@ -93,6 +96,7 @@ impl CollectionSink {
             size_limits: [usize::MAX; 2].map(AtomicUsize::new),
             first: First::over(),
             repeats: None,
+            renaming: None,
         })
     }
 
@@ -111,6 +115,13 @@ impl CollectionSink {
             repeats: Some(Repeats { mender, may_delete }),
             ..self
         }
+    }
+
+    /// Sends objects together with their references. The server refuses an object that refers to a missing one.
+    pub(crate) fn with_references(mut self, renaming: Renaming) -> Self {
+        self.rules.keep_references();
+        let renaming = Some(renaming);
+        CollectionSink { renaming, ..self }
     }
 
     /// Rejects objects that do not meet these requirements.
@@ -156,6 +167,10 @@ impl CollectionSink {
             }
             let began = Instant::now();
             let Err(error) = self.send(batch, range.clone()).await else {
+                if batch.settled[range.clone()].contains(&None) {
+                    ranges = batch.unsettled();
+                    continue;
+                }
                 self.portion().went_well(range.len(), began.elapsed());
                 self.pace.lock().carried(bytes, began.elapsed());
                 batch.time_outs.clear();
@@ -176,6 +191,11 @@ impl CollectionSink {
             if error.reaction() == Reaction::TooLarge {
                 // With a margin, because the next batch has nearly the same size.
                 limit.fetch_min((bytes / 4 * 3).max(LOWEST_SIZE_LIMIT), Ordering::Relaxed);
+            }
+            if error.is_object_limit() && batch.lookout.is_some() && range.len() > 1 {
+                // The server counts overwrites as new objects, so there may be room for fewer.
+                halve(range, &mut ranges);
+                continue;
             }
             let is_suspicious = batch.suspicion.grows_certain(&error);
             match error.reaction() {
@@ -260,6 +280,18 @@ impl CollectionSink {
 
     /// Sends one request. The server answers only when every replica has applied it.
     async fn store(&self, request: &mut Request, range: &Range<usize>) -> Result<Vec<Outcome>> {
+        let outcomes = self.call(request, range).await;
+        let may_have_stored = match &outcomes {
+            Ok(outcomes) => outcomes.contains(&Outcome::Accepted),
+            Err(error) => error.is_transient() || error.reaction() == Reaction::Split,
+        };
+        if let Some(repeats) = self.repeats.as_ref().filter(|_| may_have_stored) {
+            repeats.mender.note_stored();
+        }
+        outcomes
+    }
+
+    async fn call(&self, request: &mut Request, range: &Range<usize>) -> Result<Vec<Outcome>> {
         let mut message = request.part(range);
         let level = self.client.level_of_all(&self.name);
         let (Language::Grpc, Some(grpc)) = (request.language(), self.client.grpc()) else {
@@ -275,8 +307,12 @@ impl CollectionSink {
         of_grpc(&reply.await?, range.len())
     }
 
+    /// Leaves objects of the range unsettled if the lookout spares others after the displacement.
     async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
         let displaced = Box::pin(self.displace(batch, &range)).await?;
+        if !displaced.is_empty() && batch.spare(range.clone()).await? {
+            return Ok(());
+        }
         let outcomes = self.store(&mut batch.request, &range).await;
         if let Some(error) = outcomes.as_ref().err().filter(|it| it.is_transient()) {
             self.client.note_refusing_replica(error);
@@ -323,7 +359,7 @@ impl CollectionSink {
     }
 
     fn language(&self) -> Language {
-        match self.client.has_grpc() {
+        match self.client.has_grpc() && self.renaming.is_none() {
             true => Language::Grpc,
             false => Language::Rest,
         }
@@ -429,8 +465,12 @@ impl Sink for CollectionSink {
     }
 
     fn append(&self, batch: &mut Batch, page: &Page) -> Result<Appetite> {
-        self.write(batch, |writer| page.objects.walk(writer))?;
-        batch.pages.push(page.objects.clone());
+        let objects = match &self.renaming {
+            Some(renaming) => renaming.of(page.objects.clone()),
+            None => page.objects.clone(),
+        };
+        self.write(batch, |writer| objects.walk(writer))?;
+        batch.pages.push(objects);
         if batch.is_repeated {
             batch.doubt_range(0..batch.request.len());
         }

@@ -1,10 +1,10 @@
 //! `jobs cancel` repairs what it can, and says truly what stays.
 
-use elysiactl::sandbox::{Settings, sample_definition};
+use elysiactl::sandbox::{Activity, Settings, sample_definition};
 use serde_json::json;
 use support::program::{Ended, Moment, World};
 
-use super::{WRITE, assert_says, back_up, import};
+use super::{WRITE, assert_says, back_up, import, with_tenants};
 
 fn cancel(world: &World) -> Ended {
     let job = world.unfinished().unwrap();
@@ -42,7 +42,7 @@ fn objects_without_their_references_are_announced() {
     world.store().create(&definition).unwrap();
     import(&world, "", &[0], &json!({}));
     let restore = back_up(&world, "");
-    import(&world, "", &[0], &json!({"title": "spoilt"}));
+    world.run("col clear Article --force").with(0);
     world.run_killed(
         &format!("{restore} --replace --force"),
         1,
@@ -56,8 +56,32 @@ fn objects_without_their_references_are_announced() {
 fn a_collection_that_was_never_created_is_not_called_kept() {
     let world = World::with(3);
     let restore = back_up(&world, "") + " --name Copy";
-    world.run_killed(&restore, 1, ("POST", "/v1/schema"), Moment::Before);
-    let ended = cancel(&world);
-    assert_says(&ended, "collection `Copy` does not exist");
-    assert!(!ended.stderr.contains("is kept"), "{ended:#?}");
+    for words in [&restore, "col copy Article Copy"] {
+        world.run_killed(words, 1, ("POST", "/v1/schema"), Moment::Before);
+        let ended = cancel(&world);
+        assert_says(&ended, "collection `Copy` does not exist");
+        assert!(!ended.stderr.contains("is kept"), "{ended:#?}");
+    }
+}
+
+#[test]
+fn the_interrupted_batch_of_a_copy_is_indexed() {
+    let world = World::with(10);
+    let copy = "col copy Article Copy --workers 1 --transport rest";
+    world.run_killed(copy, 1, WRITE, Moment::After);
+    assert!(!world.store().unfindable("Copy").is_empty());
+    assert_says(&cancel(&world), "indexed again in `Copy`");
+    support::assert_findable(world.store(), "Copy", "the cancellation");
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_refused_resume_does_not_deny_the_writes_of_its_job() {
+    let world = with_tenants();
+    let restore = back_up(&world, "") + " --merge --force --resume --workers 1";
+    import(&world, "a", &[0], &json!({"title": "spoilt"}));
+    world.run_killed(&restore, 1, WRITE, Moment::After);
+    world.store().set_activity("Article", "b", Activity::Cold);
+    let ended = world.run(&restore).with(7);
+    assert!(!ended.stderr.contains("nothing was written"), "{ended:#?}");
 }

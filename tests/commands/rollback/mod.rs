@@ -2,6 +2,7 @@
 
 mod cancel;
 mod inactive;
+mod limits;
 mod nights;
 mod references;
 mod replace;

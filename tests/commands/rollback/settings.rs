@@ -41,6 +41,36 @@ fn a_backup_a_merge_and_a_replace_update_no_schema() {
 }
 
 #[test]
+fn a_copy_and_a_clear_block_writes_without_an_update_of_the_schema() {
+    let world = automatic(true);
+    world.run("col copy Article Copy --block-writes").with(0);
+    assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
+    world
+        .run("col clear Article --backup-to out --block-writes --force")
+        .with(0);
+    let writes = world.writes();
+    let deletion = writes
+        .iter()
+        .position(|it| it == "DELETE /v1/schema/Article");
+    assert!(!writes[..deletion.unwrap()].iter().any(|it| it == UPDATE));
+}
+
+#[test]
+fn a_tenant_that_is_created_after_the_last_pass_of_a_copy_is_reported() {
+    let world = automatic(true);
+    world.store().add_alias("Live", "Article");
+    let store = world.store().clone();
+    world.at_request(1, ("PUT", "/v1/aliases"), move || {
+        store.add_tenant("Article", "new", Activity::Hot)
+    });
+    let ended = world.run("col copy Article Copy --block-writes --switch-alias Live --drain 1ms");
+    assert_says(
+        &ended.with(3),
+        "tenant `new` of `Article` was created or activated",
+    );
+}
+
+#[test]
 fn a_tenant_that_is_created_during_a_block_is_reported() {
     let world = automatic(true);
     let store = world.store().clone();

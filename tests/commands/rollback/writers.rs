@@ -1,5 +1,7 @@
 //! Applications write to a collection while a restore does.
 
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use elysiactl::sandbox::{Fault, Rule, Store, When, sample_id};
@@ -94,6 +96,35 @@ fn skip_spares_an_object_that_is_created_while_its_batch_waits() {
 }
 
 #[test]
+fn an_update_between_the_two_requests_of_a_repetition_is_kept() {
+    let world = World::with(10);
+    let restore = back_up(&world, "") + " --replace --force --workers 1 --transport rest";
+    import(&world, "", &[0, 1], &json!({"title": "spoilt"}));
+    during_a_failed_write(&world, bad_gateway(), |_| {});
+    // The second request carries the nudges.
+    let (store, served) = (world.store().clone(), AtomicUsize::new(0));
+    world.sandbox.on_request(move |request| {
+        if request.path.starts_with(WRITE.1)
+            && request.status == Some(200)
+            && served.fetch_add(1, Relaxed) == 0
+        {
+            update(&store, 0);
+        }
+    });
+    assert_says(&world.run(&restore).with(3), "1 overwritten, 1 kept");
+    assert!(has_title(world.store(), 0, "later"));
+}
+
+#[test]
+fn a_merge_ends_well_although_other_objects_are_deleted() {
+    let (world, restore) = behind_its_archive(10);
+    import(&world, "", &[20, 21, 22], &json!({}));
+    let store = world.store().clone();
+    world.at_request(1, WRITE, move || (20..23).for_each(|at| delete(&store, at)));
+    world.run(&format!("{restore} --merge")).with(0);
+}
+
+#[test]
 fn overwrite_keeps_its_meaning() {
     let (world, restore) = behind_its_archive(10);
     during_a_failed_write(&world, bad_gateway(), |store| {
@@ -167,6 +198,12 @@ fn requests_are_small_once_another_writer_has_been_seen() {
 
 #[test]
 fn an_object_that_vanishes_without_an_outage_is_named_and_not_written_again() {
+    for flags in ["", "--verify"] {
+        vanishes_during_a_restore(flags);
+    }
+}
+
+fn vanishes_during_a_restore(flags: &str) {
     let world = World::with(20);
     world.store().add_alias("Live", "Article");
     let restore = back_up(&world, "--batch-size 10 --workers 1");
@@ -175,7 +212,8 @@ fn an_object_that_vanishes_without_an_outage_is_named_and_not_written_again() {
         let last = store.dump("Copy").pop().unwrap();
         store.put("Copy", "", last.id, None);
     });
-    let flags = "--name Copy --switch-alias Live --verify --force --batch-size 10 --workers 1";
+    let flags =
+        format!("--name Copy --switch-alias Live {flags} --force --batch-size 10 --workers 1");
     let ended = world.run(&format!("{restore} {flags}")).with(3);
     assert_eq!(world.store().count("Copy"), 19);
     assert_eq!(world.store().aliases()["Live"], "Article");

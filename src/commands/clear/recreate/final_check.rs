@@ -20,7 +20,7 @@ impl Recreation {
             copy.check_holds_all(&kept.definition, kept_tenants, &self.folder)
                 .await?;
             if planned.is_blocked {
-                return Ok(());
+                return self.check_no_new_tenant(kept).await;
             }
         }
         let has_tenants = kept.definition.has_tenants()?;
@@ -63,6 +63,21 @@ impl Recreation {
             }
         }
         Ok(())
+    }
+
+    /// A block does not cover a tenant that is created or activated later.
+    async fn check_no_new_tenant(&self, kept: &Kept) -> Result<()> {
+        if !kept.definition.has_tenants()? {
+            return Ok(());
+        }
+        let compared: HashSet<Tenant> = active(&kept.tenants).into_iter().collect();
+        let now = active(&self.client.tenants(&self.name).await?);
+        match now.iter().find(|it| !compared.contains(it)) {
+            Some(tenant) => Err(self.changed(&format!(
+                "tenant `{tenant}` was created, or its state changed"
+            ))),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn changed(&self, what: &str) -> Error {

@@ -5,6 +5,7 @@
 //! last pass is recorded before an alias is switched. If only some aliases of a group were switched, the cut-over is
 //! repeated for the other collections.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crate::archive::Assurance;
@@ -22,9 +23,9 @@ use crate::commands::live::server::ServerHandle;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Verdict};
 use crate::journal::Note;
-use crate::model::CollectionName;
+use crate::model::{CollectionName, Tenant};
 use crate::retry::Policy;
-use crate::weaviate::version_numbers;
+use crate::weaviate::{TenantState, TenantStatus, version_numbers};
 
 /// In the job's state: the result of the last pass, as JSON.
 const PASSED: Note<String> = Note::named("cut over");
@@ -57,7 +58,7 @@ pub(in crate::commands::copy) async fn cut_over(
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
-        if let Err(error) = member.note_damage().await {
+        if let Err(error) = member.note_damage(outcome.is_ok()).await {
             member.session.warn(&format!(
                 "cannot check the definition after the block: {error}"
             ));
@@ -221,6 +222,12 @@ async fn copy_last_changes(
         for member in &members {
             member.check_alias(&member.policy_for(at_most)).await?;
         }
+        for passes in &rounds.members {
+            passes
+                .member
+                .record_inactive_tenants(passes.facts, &passes.member.policy_for(at_most))
+                .await?;
+        }
         drain::require(&first.target.folder, drain_time)?;
     }
     switch_if_complete(&members, &mut results, at_most).await?;
@@ -375,6 +382,25 @@ impl Member<'_> {
         obligations::settle(self.session, &target.folder, &target.client, &target.name).await
     }
 
+    /// Records the tenants that are active only for the copy, so that a cancellation after the switch deactivates them.
+    async fn record_inactive_tenants(&self, facts: &MemberFacts, policy: &Policy) -> Result<()> {
+        let inactive = |tenants: &[TenantState]| {
+            let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
+            BTreeSet::from_iter(inactive.map(|it| Tenant::named(&it.name)))
+        };
+        let mut created = inactive(&facts.created()?.tenants);
+        created.retain(|it| !self.target.inactive.has(it));
+        if created.is_empty() || self.request.merge || self.alias()?.is_none() {
+            return Ok(());
+        }
+        let now = ServerHandle::new(policy, &self.source)
+            .tenants(&self.request.collection)
+            .await?;
+        self.target
+            .inactive
+            .adopt_created(&created & &inactive(&now))
+    }
+
     /// How long the source must stay blocked after its alias is switched.
     async fn drain_time(&self) -> Result<Duration> {
         if self.alias()?.is_none() {
@@ -413,13 +439,23 @@ impl Member<'_> {
             client: &self.source,
             folder: &self.target.folder,
             name: &self.request.collection,
-            stays_in_use: false,
         }
     }
 
-    async fn note_damage(&self) -> Result<()> {
-        let is_blocked = self.target.folder.obligations()?.iter().any(is_block);
-        if is_blocked && let Some(damage) = self.write_block().damage().await? {
+    /// With `is_copied`, no further pass follows.
+    async fn note_damage(&self, is_copied: bool) -> Result<()> {
+        if !self.target.folder.obligations()?.iter().any(is_block) {
+            return Ok(());
+        }
+        let mut found = Vec::from_iter(self.write_block().damage().await?);
+        if is_copied && let Some(tenant) = self.write_block().new_tenant().await? {
+            found.push(format!(
+                "tenant `{tenant}` of `{}` was created or activated after the last pass, and what was written to it since is not copied",
+                self.request.collection
+            ));
+        }
+        if !found.is_empty() {
+            let damage = found.join("; ");
             self.session.warn(&damage);
             let note = DAMAGE.of_member(self.number);
             self.target

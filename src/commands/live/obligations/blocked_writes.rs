@@ -2,7 +2,8 @@
 //!
 //! Every shard becomes read-only; with tenants, each tenant is one. The automatic creation and activation of tenants are
 //! switched off, because the server sets each shard ready that it loads. Shards that were read-only before are not touched.
-//! Each change is recorded before it is made, so that this run, the next one or `jobs cancel` can undo it.
+//! An update of these settings would train PQ and SQ for good, so a collection with such a quantizer keeps them, and the job
+//! looks for new tenants instead. Each change is recorded before it is made, so that this run, the next one or `jobs cancel` can undo it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,9 +35,6 @@ pub(crate) struct WriteBlock<'a> {
     pub client: &'a Client,
     pub folder: &'a JobFolder,
     pub name: &'a CollectionName,
-    /// True if applications keep using the collection afterwards. An update of its settings would train PQ and SQ for good, so
-    /// a collection with such a quantizer keeps them. The caller then finds a new or activated tenant among the ready shards.
-    pub stays_in_use: bool,
 }
 
 impl WriteBlock<'_> {
@@ -63,7 +61,7 @@ impl WriteBlock<'_> {
     /// True if it has changed something.
     async fn block_all(&self) -> Result<bool> {
         let mut on = match self.client.collection(self.name).await? {
-            Collection::Found(found) if !(self.stays_in_use && needs_training(&found)?) => {
+            Collection::Found(found) if !needs_training(&found)? => {
                 Some((automation(&found)?, found))
             }
             _ => None,
@@ -146,6 +144,27 @@ impl WriteBlock<'_> {
             ready.extend(self.client.writable_on_other_nodes(self.name).await?);
         }
         Ok(ready.into_iter().collect())
+    }
+
+    /// A tenant that the server may have created or activated for a write since the block began.
+    pub async fn new_tenant(&self) -> Result<Option<String>> {
+        let Collection::Found(found) = self.client.collection(self.name).await? else {
+            return Ok(None);
+        };
+        if automation(&found)?.is_empty() {
+            return Ok(None);
+        }
+        let mut ready = BTreeSet::from_iter(self.ready().await?);
+        for owed in self.folder.obligations()? {
+            if let Obligation::BlockedWrites {
+                collection, shards, ..
+            } = owed
+                && collection == self.name.as_str()
+            {
+                shards.iter().for_each(|it| _ = ready.remove(it));
+            }
+        }
+        Ok(ready.pop_first())
     }
 
     /// True if this job has blocked the collection.

@@ -84,9 +84,10 @@ impl InactiveTenants {
         self.is_share
     }
 
-    /// Takes charge of those of these tenants that the job creates, unless they are few.
-    pub async fn adopt(&self, mut tenants: BTreeSet<Tenant>) -> Result<()> {
-        if self.is_empty() && tenants.len() <= WINDOW {
+    /// Takes charge of those of these tenants that the job creates. A few may stay active to the end instead, unless the
+    /// collection `is_in_use`: there a cancellation or a restart must know them.
+    pub async fn adopt(&self, mut tenants: BTreeSet<Tenant>, is_in_use: bool) -> Result<()> {
+        if self.is_empty() && tenants.len() <= if is_in_use { 0 } else { WINDOW } {
             return Ok(());
         }
         for existing in self.client.tenants(self.guard.name()).await? {
@@ -96,6 +97,14 @@ impl InactiveTenants {
             }
         }
         self.change(|record| (record.tenants, record.are_created) = (tenants, false))
+    }
+
+    /// Takes charge of tenants that the job has created as active, before applications begin to use the collection.
+    pub fn adopt_created(&self, tenants: BTreeSet<Tenant>) -> Result<()> {
+        self.change(|record| {
+            record.are_created |= record.tenants.is_empty() && !tenants.is_empty();
+            record.tenants.extend(tenants);
+        })
     }
 
     /// Ends the charge of all tenants, once they have their final states.

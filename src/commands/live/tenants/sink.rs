@@ -112,7 +112,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
                 batch.current = None;
                 batch.in_use.clear();
                 match &mut batch.applied {
-                    Some(sum) => add(sum, applied),
+                    Some(sum) => sum.add(applied),
                     None => batch.applied = Some(applied),
                 }
                 if let Some((window, page)) = batch.windows.pop_front() {
@@ -143,25 +143,6 @@ impl<K: Sink> Sink for ActivatingSink<K> {
     fn barrier(&self) -> Result<()> {
         self.sink.barrier()
     }
-}
-
-/// Adds the outcome of a later window of the same batch.
-fn add(sum: &mut Applied, later: Applied) {
-    sum.rejects.extend(later.rejects);
-    sum.left.extend(later.left);
-    let (sum, later) = (&mut sum.receipt, later.receipt);
-    sum.count += later.count;
-    sum.bytes += later.bytes;
-    sum.accepted += later.accepted;
-    sum.rejected += later.rejected;
-    sum.conflicts.equal += later.conflicts.equal;
-    sum.conflicts.overwritten += later.conflicts.overwritten;
-    sum.conflicts.kept += later.conflicts.kept;
-    sum.tenants.extend(later.tenants);
-    sum.span = match (sum.span.take(), later.span) {
-        (Some((first, _)), Some((_, last))) => Some((first, last)),
-        (one, other) => one.or(other),
-    };
 }
 
 /// Shows the objects of these tenants, which are sorted.

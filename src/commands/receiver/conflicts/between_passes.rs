@@ -30,9 +30,9 @@ impl ExistingObjects {
 }
 
 /// The objects of one batch.
-struct Archived {
-    existing: Arc<ExistingObjects>,
-    ours: BTreeMap<Key, Content>,
+pub(super) struct Archived {
+    pub existing: Arc<ExistingObjects>,
+    pub ours: BTreeMap<Key, Content>,
 }
 
 impl Lookout for Archived {
@@ -46,7 +46,7 @@ impl Lookout for Archived {
     }
 }
 
-struct WithoutVectors;
+pub(super) struct WithoutVectors;
 
 impl Mask for WithoutVectors {
     fn shows_vector(&self, _: usize, _: &str) -> bool {

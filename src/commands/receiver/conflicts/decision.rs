@@ -45,17 +45,33 @@ pub(super) enum Decision {
     Reject,
     /// It stays deleted, and is reported.
     Deleted,
+    /// The second pass decides.
+    Later,
+}
+
+/// Which objects a pass writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    All,
+    /// The first pass of a merge with references.
+    Missing,
+    /// Its second pass, which gets only objects that have existed in the first one.
+    Existing,
 }
 
 impl Decision {
     fn is_for_others(self) -> bool {
-        matches!(self, Decision::Keep | Decision::Reject | Decision::Deleted)
+        matches!(
+            self,
+            Decision::Keep | Decision::Reject | Decision::Deleted | Decision::Later
+        )
     }
 }
 
 /// The rules of one merge.
 pub(super) struct Resolver {
     rules: Rules,
+    scope: Scope,
     existing: ExistingObjects,
     /// With `--on-conflict newer`.
     ages: Option<Ages>,
@@ -65,9 +81,20 @@ pub(super) struct Resolver {
     failed_since: Option<i64>,
     /// Objects that were updated later are kept.
     updated_until: Option<i64>,
+    /// What the comparison of `--replace` has read. An object with another version is kept, whatever its time.
+    compared: Option<Versions>,
     /// The objects that the job has seen in the target; `None` if it overwrites whatever applications do.
     seen: Option<Versions>,
     is_contended: AtomicBool,
+}
+
+/// The past of an existing object.
+#[derive(Clone, Copy)]
+struct History {
+    /// Its original update time, if an earlier merge has written it.
+    original: Option<i64>,
+    /// True if it was written after the comparison of `--replace` had passed it.
+    is_changed: bool,
 }
 
 /// The decisions about one batch.
@@ -97,6 +124,7 @@ impl Resolver {
         target: &Target<'_>,
         existing: ExistingObjects,
         updated_until: Option<i64>,
+        scope: Scope,
     ) -> Result<Self> {
         let rules = target.rules;
         let is_by_age = rules.on_conflict == ConflictPolicy::Newer;
@@ -104,9 +132,15 @@ impl Resolver {
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
         let seen = || Versions::open(&super::seen_path(&target.folder, target.indexing.member)?);
+        let compared = super::compared_path(&target.folder, target.indexing.member)?;
         Ok(Resolver {
+            compared: compared
+                .exists()
+                .then(|| Versions::open(&compared))
+                .transpose()?,
             ages: ages.transpose()?,
             rules,
+            scope,
             existing,
             began: notes::began(&target.folder.state()?)?,
             updated_until,
@@ -120,18 +154,23 @@ impl Resolver {
     pub async fn resolve(self: &Arc<Self>, pages: &[Page], is_repeated: bool) -> Result<Decisions> {
         let ours = self.existing.contents(pages)?;
         let (keys, began) = (Vec::from_iter(ours.keys().cloned()), Instant::now());
-        let stored = self.existing.stored(&keys).await?;
+        let stored = if self.scope == Scope::Missing && !is_repeated {
+            self.existing.unread(&keys).await?
+        } else {
+            self.existing.stored(&keys).await?
+        };
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
         let mut decided = BTreeMap::new();
-        // Only an earlier run or the comparison of `--replace` can have seen them.
+        // Only the first pass, an earlier run or the comparison of `--replace` can have seen them.
+        let were_seen = self.scope == Scope::Existing;
         if let Some(seen) = &self.seen
             && !absent.is_empty()
-            && (is_repeated || self.updated_until.is_some())
+            && (were_seen || is_repeated || self.updated_until.is_some())
         {
             let mut seen = seen.around(&absent);
             for key in &absent {
-                if seen.of(key)?.is_some() {
+                if were_seen || seen.of(key)?.is_some() {
                     self.is_contended.store(true, Ordering::Relaxed);
                     decided.insert(key.clone(), Decision::Deleted);
                 }
@@ -141,11 +180,11 @@ impl Resolver {
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
         let mut doubted = Vec::new();
         let since = self.failed_since.or(is_repeated.then_some(self.began));
-        for ((key, theirs), original) in stored.iter().zip(self.note_existing(&stored)?) {
+        for ((key, theirs), history) in stored.iter().zip(self.note_existing(&stored)?) {
             let ours = &ours[key];
-            let decision = self.decide(key, ours, theirs, original, is_repeated)?;
-            let is_renewed =
-                decision == Decision::Leave && original.is_some_and(|it| it < ours.times.updated);
+            let decision = self.decide(key, ours, theirs, history, is_repeated)?;
+            let is_renewed = decision == Decision::Leave
+                && history.original.is_some_and(|it| it < ours.times.updated);
             if is_renewed || matches!(decision, Decision::Overwrite | Decision::Complete) {
                 written.push((key, ours));
             }
@@ -153,7 +192,11 @@ impl Resolver {
             if may_be_ours && matches!(decision, Decision::Leave | Decision::Adopt) {
                 doubted.push(key.clone());
             }
-            decided.insert(key.clone(), decision);
+            let is_later = self.scope == Scope::Missing && decision == Decision::Leave;
+            decided.insert(
+                key.clone(),
+                if is_later { Decision::Later } else { decision },
+            );
         }
         if let Some(ages) = &self.ages {
             ages.record(&written)?;
@@ -173,15 +216,33 @@ impl Resolver {
         })
     }
 
-    /// Records that these objects exist. Returns the original update time of each that an earlier merge has written.
-    fn note_existing(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<Option<i64>>> {
+    /// Records that these objects exist. Returns what the job's files know about each.
+    fn note_existing(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<History>> {
         if let Some(seen) = &self.seen {
             seen.add(stored.keys().map(|key| (key.clone(), Version::Uncertain)))?;
         }
-        match &self.ages {
-            Some(ages) => ages.of(&Vec::from_iter(stored)),
-            None => Ok(vec![None; stored.len()]),
+        let originals = match &self.ages {
+            Some(ages) => ages.of(&Vec::from_iter(stored))?,
+            None => vec![None; stored.len()],
+        };
+        let keys = Vec::from_iter(stored.keys().cloned());
+        let mut compared = self.compared.as_ref().map(|it| it.around(&keys));
+        let mut all = Vec::new();
+        for ((key, content), original) in stored.iter().zip(originals) {
+            let updated = content.times.updated;
+            let is_changed = match &mut compared {
+                // An object that cannot be read has no time.
+                Some(compared) => {
+                    updated != 0 && compared.of(key)? != Some(Version::Updated(updated))
+                }
+                None => false,
+            };
+            all.push(History {
+                original,
+                is_changed,
+            });
         }
+        Ok(all)
     }
 
     /// `is_repeated` if the job may have written the existing object.
@@ -190,9 +251,12 @@ impl Resolver {
         key: &Key,
         ours: &Content,
         theirs: &Content,
-        original: Option<i64>,
+        history: History,
         is_repeated: bool,
     ) -> Result<Decision> {
+        if self.scope == Scope::Missing && !is_repeated {
+            return Ok(Decision::Later);
+        }
         let (found, retried_since) = (ours.compare(theirs), self.rules.retried_since);
         let is_lacking = found == Match::LacksReferences;
         if found == Match::Equal {
@@ -203,12 +267,15 @@ impl Resolver {
         if is_retried || is_lacking && is_repeated {
             return Ok(Decision::Adopt);
         }
-        let updated = original.unwrap_or(theirs.times.updated);
+        let updated = history.original.unwrap_or(theirs.times.updated);
         let keeps = match self.rules.on_conflict {
             // Another program has written it since.
             _ if retried_since.is_some_and(|since| theirs.times.updated >= since) => true,
             ConflictPolicy::Overwrite => {
-                !is_lacking && self.updated_until.is_some_and(|until| updated > until)
+                !is_lacking
+                    && self
+                        .updated_until
+                        .is_some_and(|until| updated > until || history.is_changed)
             }
             ConflictPolicy::Skip => true,
             ConflictPolicy::Newer => ours.times.updated <= updated,
@@ -223,9 +290,10 @@ impl Resolver {
         let may_be_stripped = is_repeated
             && updated >= self.began
             && ours.has_references()
-            && !theirs.has_references();
+            && (!theirs.has_references() || ours.lacking_beacons(theirs).is_some());
         Ok(match (keeps, is_lacking || keeps && may_be_stripped) {
             (true, true) => Decision::Reject,
+            _ if self.scope == Scope::Missing => Decision::Later,
             (true, false) => Decision::Keep,
             (false, true) => Decision::Complete,
             (false, false) => Decision::Overwrite,
@@ -251,11 +319,11 @@ impl Decisions {
         let (now, mut changed) = (resolver.existing.update_times(keys).await?, keys.to_vec());
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
         let stored = resolver.existing.stored(&changed).await?;
-        let (originals, mut state) = (resolver.note_existing(&stored)?, self.state.lock());
+        let (histories, mut state) = (resolver.note_existing(&stored)?, self.state.lock());
         let mut spared = Vec::new();
-        for ((key, theirs), original) in stored.iter().zip(originals) {
+        for ((key, theirs), history) in stored.iter().zip(histories) {
             let is_sent = self.is_repeated || state.sent.contains(key);
-            let decision = resolver.decide(key, &self.ours[key], theirs, original, is_sent)?;
+            let decision = resolver.decide(key, &self.ours[key], theirs, history, is_sent)?;
             // An equal object may come from our own last request, whose outcome is unknown. That request is repeated.
             spared.extend(decision.is_for_others().then(|| (key.clone(), decision)));
             state.updated.insert(key.clone(), theirs.times.updated);

@@ -65,6 +65,28 @@ impl ExistingObjects {
         })
     }
 
+    /// The objects of a collection without their vectors, for comparisons with contents that a job has recorded.
+    pub(super) fn without_vectors(
+        live: Handle,
+        inactive: Arc<InactiveTenants>,
+        mender: Arc<Mender>,
+    ) -> Result<Self> {
+        let references = live.definition.reference_names()?;
+        let hasher = ContentHasher {
+            references: references.clone(),
+            ..ContentHasher::without(Shape::of(&live.definition)?, references)
+        };
+        Ok(ExistingObjects {
+            name: live.name.clone(),
+            fields: Fields::of_objects(false),
+            ours: hasher.clone(),
+            theirs: hasher,
+            live,
+            inactive,
+            mender,
+        })
+    }
+
     /// The objects of a page that the target has without some of their references.
     pub async fn lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
         let tenants: Vec<_> = page.keys.iter().map(|key| key.tenant.clone()).collect();
@@ -110,6 +132,17 @@ impl ExistingObjects {
             }
         }
         Ok(stored)
+    }
+
+    /// Like [`ExistingObjects::stored`], with only the update time of each object.
+    pub(super) async fn unread(&self, keys: &[Key]) -> Result<BTreeMap<Key, Content>> {
+        let times = self.update_times(keys).await?;
+        let unread = |key: &Key| {
+            let mut content = Content::default();
+            content.times.updated = *times.get(key)?;
+            Some((key.clone(), content))
+        };
+        Ok(keys.iter().filter_map(unread).collect())
     }
 
     /// The update times of the existing objects among these, which are sorted, and perhaps of others.

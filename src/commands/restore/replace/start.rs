@@ -10,7 +10,7 @@ use crate::commands::live::identity::{Marks, Same, ask};
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::record::TenantRecord;
-use crate::commands::receiver::seen_path;
+use crate::commands::receiver::{compared_path, seen_path};
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
@@ -132,6 +132,7 @@ impl<'a> Start<'a> {
             let member = self.planned.member;
             files.surplus.copy_to(&surplus_path(folder, member))?;
             files.common.copy_to(&seen_path(folder, member)?)?;
+            files.common.copy_to(&compared_path(folder, member)?)?;
         }
         if !self.inactive.is_empty() {
             let mut record = TenantRecord::read(folder, &self.live.name)?;

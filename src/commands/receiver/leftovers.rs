@@ -1,4 +1,4 @@
-//! What a cancelled restore leaves in its collections: objects that may be stored and not indexed, and objects without
+//! What a cancelled restore or copy leaves in its collections: objects that may be stored and not indexed, and objects without
 //! their references.
 
 use std::collections::BTreeSet;
@@ -7,26 +7,40 @@ use std::sync::Arc;
 use crate::commands::live::identity::{Marks, ask};
 use crate::commands::live::indexes::{IndexCheck, mender_of};
 use crate::commands::live::tenants::presence::with_status;
+use crate::commands::receiver::conflicts::owed::add_owed_references;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, notes};
 use crate::count::counted;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::event::Event;
-use crate::job::{Lane, Pass};
+use crate::job::{Job, JobKind, Lane, Pass};
 use crate::journal::{JobFolder, Opened};
 use crate::model::{CollectionName, Key};
-use crate::weaviate::{Collection, Role, TenantStatus};
+use crate::weaviate::{Collection, Doubts, Role, TenantStatus};
 
 /// The server tells its time in whole seconds.
 const CLOCK_STEP: i64 = 1_000;
 
-/// Has the objects of interrupted batches indexed again, and warns of missing references. Touches only active tenants of
-/// collections that are proven to be the job's. After an error, the job may have nudges to put back.
-pub(super) async fn tidy(
+/// Completes the interrupted writes of a job whose targets stay. Afterwards the job may have nudges to put back.
+pub(in crate::commands) async fn tidy(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,
 ) -> Result<()> {
+    if folder.state()?.is_done {
+        return Ok(());
+    }
+    Box::pin(add_owed_references(session, server, folder)).await?;
+    // A job can be cancelled although its journal is damaged or its server is gone. The last note then applies.
+    match Box::pin(index_again(session, server, folder)).await {
+        Err(error) if error.kind() == Kind::Interrupted => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Has the objects of interrupted batches indexed again, and warns of missing references. Touches only active tenants of
+/// collections that are proven to be the job's.
+async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>) -> Result<()> {
     let (state, client) = (folder.state()?, server.client(Role::Target)?);
     if state.address.as_deref() != Some(client.address()) {
         return Ok(());
@@ -34,7 +48,7 @@ pub(super) async fn tidy(
     let (Opened { job, ids, .. }, policy) = (folder.open_store()?, session.first_contact());
     for (member, name) in (0..).zip(state.spec.identity.targets()) {
         let lanes = Vec::from_iter(job.lanes.iter().filter(|it| it.member == member));
-        let mut keys = BTreeSet::new();
+        let mut keys = Doubts::parse(&folder.doubts(name)?)?.unfinished().clone();
         for lane in lanes.iter().filter(|it| it.intent.is_some()) {
             keys.extend(ids.pending(lane.id)?.into_iter().flat_map(|it| it.keys));
         }
@@ -47,9 +61,13 @@ pub(super) async fn tidy(
         let Collection::Found(definition) = found.await? else {
             continue;
         };
-        if !definition.references()?.is_empty() && !are_references_written(&lanes) {
+        if !definition.references()?.is_empty() && may_lack_references(&job, &lanes) {
+            let remedy = match state.spec.identity.kind {
+                JobKind::Copy => "the same copy with --merge",
+                _ => "a restore of the same archive with --merge or --replace",
+            };
             session.warn(&format!(
-                "objects that the job has written to `{name}` may lack their references; a restore of the same archive with --merge or --replace adds them"
+                "objects that the job has written to `{name}` may lack their references; {remedy} adds them"
             ));
         }
         let marks = Marks::read(folder, &state, &name)?;
@@ -68,8 +86,12 @@ pub(super) async fn tidy(
         let keys = Vec::from_iter(keys.into_iter().filter(is_active));
         let mender = mender_of(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
-        let written =
-            Box::pin(check.updated_since(&keys, notes::began(&state)? - CLOCK_STEP)).await?;
+        // In a merge, the batch may have left objects of others as they are.
+        let since = match state.spec.identity.merge {
+            true => notes::began(&state)? - CLOCK_STEP,
+            false => i64::MIN,
+        };
+        let written = Box::pin(check.updated_since(&keys, since)).await?;
         let count = Box::pin(check.index_again(&mender, &written)).await?;
         if count > 0 {
             let objects = counted(count as u64, "object");
@@ -80,6 +102,16 @@ pub(super) async fn tidy(
     Ok(())
 }
 
-fn are_references_written(lanes: &[&Lane]) -> bool {
-    lanes.iter().any(|it| it.pass == Pass::References) && lanes.iter().all(|it| it.is_drained)
+/// True if the first pass of these lanes may have written objects, and the second one is not finished.
+fn may_lack_references(job: &Job, lanes: &[&Lane]) -> bool {
+    let first = || lanes.iter().filter(|it| it.pass == Pass::Objects);
+    let mut receipts = job
+        .receipts
+        .iter()
+        .filter(|it| first().any(|lane| lane.id == it.lane));
+    let has_written = first().any(|it| it.intent.is_some())
+        || receipts.any(|it| (0..it.written.count()).any(|at| it.written.has(at.into())));
+    let is_finished =
+        lanes.iter().any(|it| it.pass == Pass::References) && lanes.iter().all(|it| it.is_drained);
+    has_written && !is_finished
 }

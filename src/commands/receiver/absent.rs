@@ -1,0 +1,79 @@
+//! Names the objects that a job has stored and that a count has missed. The server has not restarted unnoticed, or the search
+//! check has run since, so another program has deleted them and they are not written again.
+
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::listing::keys::Keys;
+use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::live::handle::Fields;
+use crate::commands::receiver::Target;
+use crate::commands::receiver::findability::Absent;
+use crate::error::Result;
+use crate::model::{Definition, Key, ObjectId, Tenant};
+
+/// The number of missing keys that are in memory.
+const IN_MEMORY: usize = 2_000;
+
+impl Target<'_> {
+    /// Adds those of the `written` objects that a listing lacks to [`Target::absent`]. `made` is the definition of the target.
+    pub async fn find_absent(&self, made: &Definition, written: &Versions) -> Result<()> {
+        let absent = self.absent_keys()?;
+        if self.absent()?.count == 0 {
+            absent.clear()?;
+        }
+        for window in self.windows().await? {
+            let list = async {
+                for tenant in &window {
+                    self.find_absent_in(made, tenant, written, &absent).await?;
+                }
+                Ok(())
+            };
+            self.with_active(&window, Box::pin(list)).await?;
+        }
+        let (mut result, mut found) = (self.findability()?, Absent::default());
+        let mut keys = absent.between(None, None);
+        while let Some((key, _)) = keys.next().await? {
+            found.add(&[key]);
+        }
+        if found.count > result.absent.count {
+            result.absent = found;
+        }
+        self.record_findability(&result)
+    }
+
+    async fn find_absent_in(
+        &self,
+        made: &Definition,
+        tenant: &Tenant,
+        written: &Versions,
+        absent: &Versions,
+    ) -> Result<()> {
+        let ends = [ObjectId::NIL, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
+        let live = self.handle(made);
+        let source = live.source(Fields::Keys, [tenant.clone()]);
+        let (mut wanted, mut listed) = (
+            written.around(&ends),
+            Keys::of(&live.policy.apart(), &source),
+        );
+        // The last key of the listing so far, which is `None` at its end.
+        let (mut last, mut missing) = (None::<Option<Key>>, Vec::new());
+        while let Some((key, _)) = wanted.next().await? {
+            if key.tenant != *tenant {
+                continue;
+            }
+            while last
+                .as_ref()
+                .is_none_or(|it| it.as_ref().is_some_and(|it| *it < key))
+            {
+                self.session.stop.check()?;
+                last = Some(listed.next().await?.map(|it| it.0));
+            }
+            if last.as_ref().and_then(Option::as_ref) != Some(&key) {
+                missing.push(key);
+            }
+            if missing.len() == IN_MEMORY {
+                absent.set(&std::mem::take(&mut missing), Version::Uncertain)?;
+            }
+        }
+        absent.set(&missing, Version::Uncertain)
+    }
+}

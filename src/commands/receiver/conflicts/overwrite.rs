@@ -1,0 +1,232 @@
+//! Overwrites existing objects together with their references, after the first pass has created the missing ones.
+//!
+//! The server refuses an object that refers to a missing one. Such objects are written a few at a time: their references are
+//! recorded, the objects are written without them, and the references are added. No call writes a reference into an inactive
+//! tenant, so an object with such a reference is rejected and stays as it is.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use super::between_passes::WithoutVectors;
+use super::decision::{Decision, Scope};
+use super::owed::OwedReferences;
+use super::{ConflictBatch, ConflictSink, ExistingObjects};
+use crate::commands::receiver::Target;
+use crate::commands::receiver::contents::ContentHasher;
+use crate::error::{Error, Kind, Result};
+use crate::format::Shape;
+use crate::job::Lane;
+use crate::model::{Definition, Key, Renames};
+use crate::pipe::{Appetite, Applied, Masked, Page, Sink};
+use crate::weaviate::{CollectionSink, ReferenceSink, Renaming, is_about_tenant};
+
+/// The maximum number of objects of a batch that lack their references at the same time.
+const AT_ONCE: usize = 32;
+
+/// The sink for objects that existed in the first pass.
+pub(in crate::commands) struct OverwriteSink {
+    whole: ConflictSink,
+    without_references: ConflictSink,
+    references: ReferenceSink,
+    renaming: Renaming,
+    hasher: ContentHasher,
+    owed: OwedReferences,
+}
+
+/// The sinks of a target that the first pass and a plain second pass would use.
+pub(in crate::commands) struct PlainSinks {
+    pub objects: CollectionSink,
+    pub references: ReferenceSink,
+}
+
+impl Target<'_> {
+    /// The counterpart of [`Target::creating`], for a target that has the definition `made`.
+    pub fn overwriting(
+        &self,
+        made: &Definition,
+        renames: &Renames,
+        plain: PlainSinks,
+        existing: ExistingObjects,
+        updated_until: Option<i64>,
+    ) -> Result<OverwriteSink> {
+        let renaming = Renaming::new(made, renames.clone())?;
+        let sink = self.sink(made)?.with_references(renaming.clone());
+        let whole = self.resolving_in(Scope::Existing, sink, existing, updated_until)?;
+        let references = made.reference_names()?;
+        Ok(OverwriteSink {
+            without_references: ConflictSink {
+                sink: plain.objects,
+                resolver: whole.resolver.clone(),
+                stored: None,
+            },
+            whole,
+            references: plain.references,
+            renaming,
+            hasher: ContentHasher {
+                references: references.clone(),
+                ..ContentHasher::without(Shape::of(made)?, references)
+            },
+            owed: OwedReferences::open(&self.folder, &self.name)?,
+        })
+    }
+}
+
+pub(in crate::commands) struct OverwriteBatch {
+    lane: Lane,
+    page: Option<Page>,
+    /// What is left to do, in order.
+    steps: VecDeque<Step>,
+    applied: Option<Applied>,
+    /// The progress of the finished steps.
+    done: usize,
+}
+
+enum Step {
+    Whole(ConflictBatch),
+    WithoutReferences(Page, ConflictBatch),
+    References(Page, <ReferenceSink as Sink>::Batch),
+}
+
+impl OverwriteSink {
+    /// Takes the refused objects out of `applied`, and returns the steps that complete the batch.
+    fn after_whole(
+        &self,
+        batch: &ConflictBatch,
+        page: &Page,
+        applied: &mut Applied,
+    ) -> Result<Vec<Step>> {
+        let decided = batch
+            .decisions
+            .as_ref()
+            .map(|it| it.decided())
+            .unwrap_or_default();
+        let was_sent = |key: &Key| decided.get(key).is_none_or(|it| *it == Decision::Overwrite);
+        let (mut refused, receipt) = (BTreeSet::new(), &mut applied.receipt);
+        applied.rejects.retain(|reject| {
+            if !was_sent(&reject.key) {
+                return true;
+            }
+            let overwritten = &mut receipt.conflicts.overwritten;
+            *overwritten = overwritten.saturating_sub(decided.contains_key(&reject.key).into());
+            if is_about_tenant(&reject.reason) {
+                return true;
+            }
+            receipt.rejected -= 1;
+            receipt.accepted += 1;
+            refused.insert(reject.key.clone());
+            false
+        });
+        let lacks_references =
+            |key: &Key| matches!(decided.get(key), Some(Decision::Adopt | Decision::Complete));
+        let mut steps = vec![self.add_references(&batch.lane, page.only(lacks_references))?];
+        for keys in Vec::from_iter(refused).chunks(AT_ONCE) {
+            let part = page.only(|key| keys.binary_search(key).is_ok());
+            let mut next = self.without_references.begin(&batch.lane);
+            self.without_references.append(&mut next, &part)?;
+            steps.push(Step::WithoutReferences(part, next));
+        }
+        Ok(steps)
+    }
+
+    fn add_references(&self, lane: &Lane, page: Page) -> Result<Step> {
+        let mut batch = self.references.begin(lane);
+        self.references.append(&mut batch, &page)?;
+        Ok(Step::References(page, batch))
+    }
+
+    fn record_references(&self, page: &Page) -> Result<()> {
+        let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));
+        let mut contents = self.hasher.of(&*self.renaming.of(objects))?;
+        contents.retain(|_, it| it.has_references());
+        self.owed.add(contents)
+    }
+}
+
+/// Adds the outcome of a later step, whose objects count as accepted so far.
+fn amend(sum: &mut Applied, later: Applied) {
+    let (receipt, conflicts) = (&mut sum.receipt, later.receipt.conflicts);
+    receipt.accepted = receipt.accepted.saturating_sub(later.receipt.rejected);
+    receipt.rejected = receipt.count - receipt.accepted;
+    receipt.conflicts.equal += conflicts.equal;
+    receipt.conflicts.overwritten += conflicts.overwritten;
+    receipt.conflicts.kept += conflicts.kept;
+    sum.rejects.extend(later.rejects);
+}
+
+impl Sink for OverwriteSink {
+    type Batch = OverwriteBatch;
+    const NEEDS_INTENT: bool = true;
+    const WORKERS: u32 = ConflictSink::WORKERS;
+    const MAX_PAGE_OBJECTS: u32 = ConflictSink::MAX_PAGE_OBJECTS;
+    const PAGES_PER_LANE: usize = ConflictSink::PAGES_PER_LANE;
+
+    fn begin(&self, lane: &Lane) -> OverwriteBatch {
+        OverwriteBatch {
+            lane: lane.clone(),
+            page: None,
+            steps: VecDeque::new(),
+            applied: None,
+            done: 0,
+        }
+    }
+
+    fn append(&self, batch: &mut OverwriteBatch, page: &Page) -> Result<Appetite> {
+        let mut whole = self.whole.begin(&batch.lane);
+        self.whole.append(&mut whole, page)?;
+        batch.steps.push_back(Step::Whole(whole));
+        batch.page = Some(page.clone());
+        Ok(Appetite::Full)
+    }
+
+    async fn apply(&self, batch: &mut OverwriteBatch) -> Result<Applied> {
+        let unprepared = || Error::new(Kind::Failed, "a batch has no page");
+        let page = batch.page.as_ref().ok_or_else(unprepared)?;
+        while let Some(step) = batch.steps.front_mut() {
+            let (applied, next) = match step {
+                Step::Whole(whole) => {
+                    let mut applied = Box::pin(self.whole.apply(whole)).await?;
+                    let next = self.after_whole(whole, page, &mut applied)?;
+                    (applied, next)
+                }
+                Step::WithoutReferences(part, objects) => {
+                    self.record_references(part)?;
+                    let applied = Box::pin(self.without_references.apply(objects)).await?;
+                    let rejected = applied.rejects.iter().map(|it| &it.key);
+                    let unwritten = BTreeSet::from_iter(rejected.chain(&applied.left));
+                    let written = part.only(|key| !unwritten.contains(key));
+                    (applied, vec![self.add_references(&batch.lane, written)?])
+                }
+                Step::References(part, references) => {
+                    let applied = Box::pin(self.references.apply(references)).await?;
+                    self.owed.remove(&part.keys)?;
+                    (applied, Vec::new())
+                }
+            };
+            batch.done += batch.steps.pop_front().as_ref().map_or(0, done_in) + 1;
+            next.into_iter()
+                .rev()
+                .for_each(|it| batch.steps.push_front(it));
+            match &mut batch.applied {
+                Some(sum) => amend(sum, applied),
+                None => batch.applied = Some(applied),
+            }
+        }
+        self.owed.remove(&page.keys)?;
+        batch.applied.take().ok_or_else(unprepared)
+    }
+
+    fn done(batch: &OverwriteBatch) -> usize {
+        batch.done + batch.steps.front().map_or(0, done_in)
+    }
+
+    fn barrier(&self) -> Result<()> {
+        self.whole.barrier()
+    }
+}
+
+fn done_in(step: &Step) -> usize {
+    match step {
+        Step::Whole(batch) | Step::WithoutReferences(_, batch) => ConflictSink::done(batch),
+        Step::References(_, batch) => ReferenceSink::done(batch),
+    }
+}

@@ -1,0 +1,184 @@
+//! The references of existing objects that a job is about to write without them: a file in the job folder.
+//!
+//! A resume finds these references in its source. `jobs cancel` has no source, and takes them from here. The file holds hashes
+//! in the place of the other properties, which tell whether an object is still as the job has written it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::ExistingObjects;
+use super::between_passes::Archived;
+use crate::commands::live::handle::Handle;
+use crate::commands::live::identity::{Guard, Marks, ask, check_address};
+use crate::commands::live::indexes::mender_of;
+use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::receiver::batch::apply_page;
+use crate::commands::receiver::contents::Content;
+use crate::commands::session::Session;
+use crate::commands::session::server::Server;
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::job::Cursor;
+use crate::journal::JobFolder;
+use crate::model::{CollectionName, Key, Renames, Times};
+use crate::pipe::{Page, Visit, Walk};
+use crate::sync::Mutex;
+use crate::weaviate::{Collection, ReferenceSink, Role};
+
+/// The record of one collection.
+pub(super) struct OwedReferences {
+    folder: Arc<JobFolder>,
+    file: String,
+    objects: Mutex<BTreeMap<Key, Content>>,
+}
+
+impl OwedReferences {
+    pub fn open(folder: &Arc<JobFolder>, name: &CollectionName) -> Result<Self> {
+        let file = format!("references-{name}");
+        let text = folder.text(&file)?;
+        let objects: Vec<(Key, Content)> = serde_json::from_str(text.as_deref().unwrap_or("[]"))
+            .map_err(|cause| {
+                Error::new(Kind::JournalDamaged, format!("cannot read `{file}`"))
+                    .with_cause(cause)
+                    .with_hint("delete it from the folder of the job")
+            })?;
+        Ok(OwedReferences {
+            folder: folder.clone(),
+            file,
+            objects: Mutex::new(objects.into_iter().collect()),
+        })
+    }
+
+    /// Durable on return.
+    pub fn add(&self, more: impl IntoIterator<Item = (Key, Content)>) -> Result<()> {
+        let mut objects = self.objects.lock();
+        objects.extend(more);
+        self.save(&objects)
+    }
+
+    pub fn remove(&self, keys: &[Key]) -> Result<()> {
+        let mut objects = self.objects.lock();
+        match keys.iter().filter_map(|key| objects.remove(key)).count() {
+            0 => Ok(()),
+            _ => self.save(&objects),
+        }
+    }
+
+    fn save(&self, objects: &BTreeMap<Key, Content>) -> Result<()> {
+        let text = serde_json::json!(Vec::from_iter(objects)).to_string();
+        self.folder.save(&self.file, text.as_bytes())
+    }
+}
+
+/// For a job that is cancelled: adds the recorded references to the objects that nobody has written since.
+pub(in crate::commands) async fn add_owed_references(
+    session: &Session,
+    server: &Server,
+    folder: &Arc<JobFolder>,
+) -> Result<()> {
+    let state = folder.state()?;
+    for name in state.spec.identity.targets() {
+        let name = CollectionName::parse(name)?;
+        let owed = OwedReferences::open(folder, &name)?;
+        let ours = owed.objects.lock().clone();
+        if ours.is_empty() {
+            continue;
+        }
+        let (client, policy) = (server.client(Role::Target)?, session.first_contact());
+        check_address(session, &state, &client)?;
+        policy.run("ask for the version", || client.meta()).await?;
+        let found = policy.run("find the collection", || client.collection(&name));
+        let Collection::Found(definition) = found.await? else {
+            continue;
+        };
+        let mut failed = ours.len();
+        if ask(
+            &policy,
+            &client,
+            &name,
+            &Marks::read(folder, &state, &name)?,
+        )
+        .await?
+        .is_yes()
+        {
+            let guard = Arc::new(Guard::new(
+                client.clone(),
+                name.clone(),
+                folder.clone(),
+                &state,
+            )?);
+            let live = Handle::new(session, &client, &name, &definition);
+            failed = Box::pin(add(&live, folder, guard, ours.clone())).await?;
+        }
+        if failed < ours.len() {
+            let objects = counted((ours.len() - failed) as u64, "object");
+            let note = format!(
+                "references added in `{name}`: those of {objects} that the job was writing"
+            );
+            session.reporter.event(&Event::Note(&note));
+        }
+        if failed > 0 {
+            session.warn(&format!(
+                "{} of `{name}` that the job was writing may lack references; a restore of the same archive with --merge or --replace adds them",
+                counted(failed as u64, "object")
+            ));
+        }
+        owed.remove(&Vec::from_iter(ours.into_keys()))?;
+    }
+    Ok(())
+}
+
+/// Returns the number of objects that did not get all their references.
+async fn add(
+    live: &Handle,
+    folder: &Arc<JobFolder>,
+    guard: Arc<Guard>,
+    ours: BTreeMap<Key, Content>,
+) -> Result<usize> {
+    let client = &live.client;
+    let mender = mender_of(client, folder, &live.definition)?;
+    let inactive = InactiveTenants::open(client.clone(), guard.clone(), folder.clone())?;
+    let existing = Arc::new(ExistingObjects::without_vectors(
+        live.clone(),
+        inactive,
+        mender,
+    )?);
+    let mut tenants = Vec::from_iter(
+        ours.keys()
+            .filter_map(|it| it.tenant.name().map(str::to_owned)),
+    );
+    tenants.dedup();
+    let page = Page {
+        keys: ours.keys().cloned().collect(),
+        objects: Arc::new(Lists(ours.clone())),
+        unreadable: Vec::new(),
+        unselected: Vec::new(),
+        end: Cursor::Start,
+        bytes: 0,
+        is_last: true,
+    };
+    let lookout = Arc::new(Archived { existing, ours });
+    let sink = ReferenceSink::new(client.clone(), &live.definition, Renames::default(), guard)?;
+    let sink = sink.watching(Box::new(move |_| Ok(lookout.clone())));
+    let scope = TenantScope::new(&live.policy, folder, client, &live.name);
+    let work = Box::pin(apply_page(&live.policy, &sink, &page));
+    Ok(scope.with_active(&tenants, work).await?.len())
+}
+
+/// Objects with only their references.
+struct Lists(BTreeMap<Key, Content>);
+
+impl Walk for Lists {
+    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
+        for (key, content) in &self.0 {
+            visit.object(key, Times::default())?;
+            for (name, json) in content.lists() {
+                visit.property(name, json)?;
+            }
+            visit.end()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,73 @@
+//! Objects with their references as a batch takes them: plain beacons with the new names of their collections.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use crate::error::Result;
+use crate::model::{Definition, Key, Renames, Times};
+use crate::pipe::{Vector, Visit, Walk};
+use crate::weaviate::references::links::targets;
+
+/// How the references of one collection are renamed.
+#[derive(Clone)]
+pub(crate) struct Renaming {
+    properties: Vec<String>,
+    renames: Renames,
+}
+
+impl Renaming {
+    pub fn new(definition: &Definition, renames: Renames) -> Result<Self> {
+        Ok(Renaming {
+            properties: Vec::from_iter(definition.reference_names()?),
+            renames,
+        })
+    }
+
+    pub fn of(&self, objects: Arc<dyn Walk>) -> Arc<dyn Walk> {
+        Arc::new(Renamed(objects, self.clone()))
+    }
+}
+
+struct Renamed(Arc<dyn Walk>, Renaming);
+
+impl Walk for Renamed {
+    fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
+        self.0.walk(&mut RenamingVisit(&self.1, visit))
+    }
+}
+
+struct RenamingVisit<'a>(&'a Renaming, &'a mut dyn Visit);
+
+impl Visit for RenamingVisit<'_> {
+    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
+        self.1.object(key, times)
+    }
+
+    /// An invalid value stays as it is, and the server refuses it.
+    fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        if self.0.properties.iter().any(|it| it == name)
+            && let Ok(targets) = targets(name, json, &self.0.renames)
+        {
+            let beacons: Value = targets.iter().map(|it| json!({"beacon": it})).collect();
+            return self.1.property(name, &beacons.to_string());
+        }
+        self.1.property(name, json)
+    }
+
+    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        self.1.vector(name, vector)
+    }
+
+    fn end(&mut self) -> Result<()> {
+        self.1.end()
+    }
+
+    fn needs_property(&self, name: &str) -> bool {
+        self.1.needs_property(name)
+    }
+
+    fn needs_numbers(&self) -> bool {
+        self.1.needs_numbers()
+    }
+}

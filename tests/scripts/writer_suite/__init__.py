@@ -1,0 +1,1 @@
+"""The parts of `writers.py`: the relay, the application and the judge."""
