@@ -25,7 +25,7 @@ pub(crate) use pace::Pace;
 pub use portion::{Portion, TimeOuts};
 pub use selection::{Selection, dimensions, is_tenant_name};
 pub use suspicion::Suspicion;
-pub(crate) use tenant::tenant_for_all;
+pub(crate) use tenant::TenantMove;
 pub use vector::decode_vector;
 pub(crate) use vector::{check_length, count_numbers};
 
@@ -65,6 +65,12 @@ pub trait Visit {
     /// The object is complete.
     fn end(&mut self) -> Result<()>;
 
+    /// Stands for [`Visit::property`] if the value could not be converted to the type of the property.
+    #[doc(hidden)]
+    fn misfit(&mut self, name: &str, json: &str, _reason: &str) -> Result<()> {
+        self.property(name, json)
+    }
+
     /// False if the value of this property of the current object is ignored. Then it need not be visited.
     fn needs_property(&self, _: &str) -> bool {
         true
@@ -82,6 +88,15 @@ pub trait Walk: Send + Sync {
     /// Visits every object in order.
     fn walk(&self, visit: &mut dyn Visit) -> Result<()>;
 }
+
+/// Changes the contents of objects on their way out of a source.
+pub(crate) trait Convert: Send + Sync {
+    /// The same objects, converted.
+    fn page(self: Arc<Self>, page: Page) -> Page;
+}
+
+/// In the reason of [`Visit::misfit`], between the property and its new type. A colon and the value follow.
+pub(crate) const CANNOT_BECOME: &str = " cannot become ";
 
 /// A walk without objects.
 pub struct Nothing;

@@ -85,7 +85,11 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             // The rate counts the objects that are read.
             report_with(async { work.await.map(|_| objects) }, Some(&output)).await;
         }
-        ("copy", [source, url, grpc]) => {
+        ("copy", [source, url, grpc, patch @ ..]) => {
+            let patch = patch
+                .first()
+                .map(|it| serde_json::from_str(it))
+                .transpose()?;
             let from = Server {
                 url: (*url).to_owned(),
                 grpc: (*grpc).to_owned(),
@@ -95,6 +99,7 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
                 &session,
                 (&from.connection(), source),
                 (&connection, collection),
+                patch,
             ))
             .await;
         }

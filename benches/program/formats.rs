@@ -43,7 +43,7 @@ impl Run {
         .await
     }
 
-    /// Only the copy and its ceiling, at another server if there is one.
+    /// Only the copy, its ceiling and a copy that converts a property, at another server if there is one.
     pub async fn copy_in_turns(&self, table: &mut Table, round: usize) -> Result<(), Failure> {
         let other = self
             .args
@@ -52,7 +52,8 @@ impl Run {
             .zip(self.args.target_grpc.clone());
         let target = other.map_or_else(|| self.server.clone(), |(url, grpc)| Server { url, grpc });
         let source = set("BenchD1", self.args.d1, 384);
-        self.write_in_turns(table, &target, &source, vec![Write::Copy], round)
+        let writes = vec![Write::Copy, Write::ConvertingCopy];
+        self.write_in_turns(table, &target, &source, writes, round)
             .await?;
         target.drop_collection("BenchCopy").await
     }
@@ -125,6 +126,20 @@ impl Run {
                     ]);
                     table.add(&format!("{name} copy"), &ceiling, 0.95, measured);
                 }
+                Write::ConvertingCopy => {
+                    let patch = r#"{"properties":{"views":{"name":"seen","dataType":["text"]}}}"#;
+                    let Server { url, grpc } = &self.server;
+                    let measured = target.measure(&[
+                        "copy",
+                        "BenchCopy",
+                        &source.collection,
+                        url,
+                        grpc,
+                        patch,
+                    ]);
+                    let row = format!("{name} copy that converts a property");
+                    table.add(&row, &format!("{name} copy"), 0.8, measured);
+                }
             }
         }
         Ok(())
@@ -138,4 +153,6 @@ enum Write {
     Load,
     Restore(Format, Codec),
     Copy,
+    /// A copy in which a number gets a new name and becomes text.
+    ConvertingCopy,
 }

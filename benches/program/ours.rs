@@ -124,8 +124,10 @@ pub async fn copy(
     session: &Session,
     (source, from): (&Connection, &str),
     (target, to): (&Connection, &str),
+    patch: Option<serde_json::Value>,
 ) -> Result<u64> {
     let mut request = support::copy_request(source, target, to);
+    request.reshape.patch = patch;
     request.collection = CollectionName::parse(from)?;
     let outcome = commands::copy(session, &request).await?;
     assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);

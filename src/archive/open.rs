@@ -17,16 +17,18 @@ use super::layout::foreign::{ColumnPlan, Foreign, Reading, Told, collections_in}
 use super::layout::{Found, Layout, Location, Units};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
+use super::view::{MovedTenant, View};
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Definition, Tenant};
-use crate::pipe::tenant_for_all;
+use crate::format::Conversion;
+use crate::model::{CollectionName, Definition};
+use crate::pipe::TenantMove;
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 use crate::sync::Mutex;
 
 /// A finished archive. Cheap to clone.
 #[derive(Clone)]
-pub struct Archive(pub(crate) Arc<Opened>);
+pub struct Archive(pub(crate) Arc<Opened>, pub(super) View);
 
 impl std::fmt::Debug for Archive {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -46,8 +48,6 @@ pub(crate) struct Opened {
     bytes: u64,
     doubt: Option<String>,
     foreign: Option<Foreign>,
-    /// The tenant in which the objects of an archive without tenants appear.
-    pub(crate) tenant_for_all: Option<Tenant>,
     /// The units that a source has read to their end, and found as the table of contents describes them.
     pub(super) read_whole: Mutex<BTreeSet<u64>>,
 }
@@ -106,17 +106,38 @@ impl Archive {
     pub(crate) fn open_with(path: &Path, policy: &Policy, told: &Told) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
         let found = Archive::find(storage, name, told);
-        let mut archive = found.map_err(|error| with_its_folder(error, path, policy))?;
+        let archive = found.map_err(|error| with_its_folder(error, path, policy))?;
         // The reader of another program's file adds the tenant itself.
         if let Some(name) = &told.reading.tenant_for_all
-            && let Some(opened) = Arc::get_mut(&mut archive.0)
-            && let Some(trailer) = &mut opened.trailer
+            && archive.is_ours()
+            && !archive.definition().has_tenants()?
         {
-            let tenant = tenant_for_all(name, &opened.header.definition)?;
-            Arc::make_mut(trailer).move_into(&tenant);
-            opened.tenant_for_all = Some(tenant);
+            let moved = TenantMove::of(archive.definition(), &[], Some(name))?;
+            return Ok(archive.moved(moved));
         }
         Ok(archive)
+    }
+
+    /// The archive as if it held only one of its tenants, under another name or as a collection without tenants.
+    pub(crate) fn moved(mut self, moved: TenantMove) -> Self {
+        self.1.tenant = Some(Arc::new(MovedTenant::new(moved, self.0.trailer.as_deref())));
+        self
+    }
+
+    /// The tenant that [`Archive::moved`] has moved.
+    pub(crate) fn tenant_move(&self) -> Option<&TenantMove> {
+        self.1.tenant.as_ref().map(|it| &it.moved)
+    }
+
+    /// The archive with sources that convert the selected objects.
+    pub(crate) fn converted(mut self, conversion: Option<Arc<Conversion>>) -> Self {
+        self.1.conversion = conversion;
+        self
+    }
+
+    /// What its sources do to the selected objects.
+    pub(crate) fn conversion(&self) -> Option<&Conversion> {
+        self.1.conversion.as_deref()
     }
 
     /// What becomes of each column of a file of another program.
@@ -271,12 +292,11 @@ impl Archive {
                 bytes: found.bytes,
                 doubt: found.doubt,
                 foreign: found.foreign,
-                tenant_for_all: None,
                 read_whole: Mutex::default(),
             })
         });
         opened
-            .map(|opened| Archive(Arc::new(opened)))
+            .map(|opened| Archive(Arc::new(opened), View::default()))
             .map_err(|error| error.map_texts(shortened))
             .map_err(|error| error.within(format_args!("`{}`", at.path().display())))
     }
@@ -288,7 +308,10 @@ impl Archive {
 
     /// The table of contents; `None` for a foreign document.
     pub fn trailer(&self) -> Option<&Trailer> {
-        self.0.trailer.as_deref()
+        match &self.1.tenant {
+            Some(moved) => moved.trailer.as_ref(),
+            None => self.0.trailer.as_deref(),
+        }
     }
 
     /// What is special about a file of another program; `None` for our own archives.
@@ -298,6 +321,9 @@ impl Archive {
 
     /// The tenants that the backup selected, or that a file of another program lists, with their states.
     pub fn tenants(&self) -> &[TenantState] {
+        if let Some(moved) = &self.1.tenant {
+            return &moved.tenants;
+        }
         let of_trailer = self.trailer().map(|trailer| trailer.tenants.as_slice());
         let listed = self.foreign().map(|foreign| foreign.tenants.as_slice());
         of_trailer.or(listed).unwrap_or_default()
@@ -310,12 +336,14 @@ impl Archive {
             .iter()
             .filter(|it| it.status == tenants::SKIPPED);
         let at_start = self.header().options.skipped_tenants.iter();
+        let at_start = at_start.filter(|_| self.1.tenant.is_none());
         at_start.chain(later.map(|it| &it.name)).collect()
     }
 
     /// The names of the tenants that the backup selected; `None` if it selected all.
     pub fn selected_tenants(&self) -> Option<&BTreeSet<String>> {
-        self.0.selected_tenants.as_ref()
+        let selected = self.0.selected_tenants.as_ref();
+        selected.filter(|_| self.1.tenant.is_none())
     }
 
     /// The number of tenants that were not selected.
@@ -349,7 +377,8 @@ impl Archive {
 
     /// The number of objects.
     pub fn object_count(&self) -> u64 {
-        self.0.object_count
+        let moved = self.1.tenant.as_ref().and_then(|it| it.object_count());
+        moved.unwrap_or(self.0.object_count)
     }
 
     /// Its size on storage.

@@ -203,22 +203,6 @@ impl Frame {
 }
 
 impl Trailer {
-    /// Describes the objects of an archive without tenants as those of one active tenant. The digests stay as they are.
-    pub(super) fn move_into(&mut self, tenant: &Tenant) {
-        self.tenants = vec![TenantState {
-            name: tenant.to_string(),
-            status: "HOT".to_owned(),
-        }];
-        for entry in &mut self.integrity.tenants {
-            entry.tenant = tenant.clone();
-        }
-        for frame in &mut self.integrity.frames {
-            for KeyText(key) in frame.first.iter_mut().chain(&mut frame.last) {
-                key.tenant = tenant.clone();
-            }
-        }
-    }
-
     /// The table of contents for `frames`, whose batches have these `receipts`.
     pub(crate) fn new(
         receipts: &[&Receipt],

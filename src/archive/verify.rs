@@ -152,8 +152,7 @@ impl Archive {
     ) -> Result<()> {
         for index in 0..self.0.units.count() {
             stop()?;
-            let frame = self.0.frame(index);
-            if frame.is_none_or(|frame| frame.is_touched_by(selection)) {
+            if self.1.touches(index, self.0.frame(index), selection) {
                 let checked = self.0.units.check(index);
                 checked.map_err(|error| self.0.blame(error, index))?;
             }

@@ -7,6 +7,7 @@
 
 mod canonical;
 mod codec;
+mod conversion;
 mod decode;
 mod digest;
 #[cfg(test)]
@@ -18,9 +19,11 @@ pub mod parquet;
 mod read;
 mod scan;
 mod tally;
+pub(crate) mod values;
 mod vector;
 
 pub use codec::{Codec, Encoder, SEPARATOR};
+pub(crate) use conversion::{Conversion, PropertyChange, PropertyChanges};
 pub use decode::{Decoder, decode_damaged, decode_exact};
 pub use digest::{Both, Digester, Shape};
 pub use line::{Framing, LineWriter, Vectors};

@@ -26,6 +26,10 @@ impl<F: FnMut(&mut dyn Visit, &Key, Times) -> Result<()>> Visit for Forwarding<'
         self.visit.property(name, json)
     }
 
+    fn misfit(&mut self, name: &str, json: &str, reason: &str) -> Result<()> {
+        self.visit.misfit(name, json, reason)
+    }
+
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         self.visit.vector(name, vector)
     }

@@ -89,6 +89,13 @@ impl<M: Mask> Visit for MaskedVisit<'_, M> {
         }
     }
 
+    fn misfit(&mut self, name: &str, json: &str, reason: &str) -> Result<()> {
+        if !self.is_shown || !self.mask.shows_property(self.at(), name) {
+            return Ok(());
+        }
+        self.visit.misfit(name, json, reason)
+    }
+
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         let shows = |name| self.mask.shows_vector(self.at(), name);
         match self.is_shown && shows(name.unwrap_or_default()) {

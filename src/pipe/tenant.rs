@@ -1,4 +1,4 @@
-//! The objects of a page in another tenant, for `--tenant-for-all`.
+//! The objects of one tenant in another one. Either may be that of a collection without tenants.
 
 use std::sync::Arc;
 
@@ -6,19 +6,63 @@ use super::{Page, Visit, Walk, is_tenant_name, with_begin};
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Tenant};
 
-/// The tenant with this name, for the objects of a collection. Refuses a collection that has tenants of its own.
-pub(crate) fn tenant_for_all(name: &str, source: &Definition) -> Result<Tenant> {
-    if source.has_tenants()? {
+/// The tenant that is read, and the one in which its objects appear.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TenantMove {
+    pub from: Tenant,
+    pub to: Tenant,
+}
+
+impl TenantMove {
+    /// Moves the objects of a source to the tenant with this name, or out of their tenant. Of a source with tenants,
+    /// exactly one must be `selected`, because the same id may occur in several.
+    pub fn of(source: &Definition, selected: &[String], name: Option<&str>) -> Result<Self> {
+        if let Some(name) = name.filter(|it| !is_tenant_name(it)) {
+            let message = format!("--tenant-for-all: `{name}` is not a valid tenant name");
+            return Err(Error::new(Kind::Usage, message)
+                .with_hint("use letters, digits, `_` and `-`, at most 64 characters"));
+        }
+        let to = Tenant::named(name.unwrap_or_default());
+        if !source.has_tenants()? {
+            return Ok(TenantMove {
+                from: Tenant::NONE,
+                to,
+            });
+        }
+        if let Some(from) = TenantMove::only_one(selected) {
+            return Ok(TenantMove { from, to });
+        }
         let collection = source.name()?;
-        let message = format!("`{collection}` has tenants; --tenant-for-all does not apply");
-        return Err(Error::new(Kind::Usage, message));
+        let (kind, what) = match name {
+            Some(name) => (Kind::Usage, format!("only one of them can become `{name}`")),
+            None => (
+                Kind::Incompatible,
+                "only one of them can become a collection with no tenants".to_owned(),
+            ),
+        };
+        let message =
+            format!("`{collection}` has tenants, and {what}: the same id may occur in several");
+        Err(Error::new(kind, message)
+            .with_kept("nothing was written")
+            .with_hint("name exactly one tenant with --tenant <NAME>"))
     }
-    if !is_tenant_name(name) {
-        let message = format!("--tenant-for-all: `{name}` is not a valid tenant name");
-        return Err(Error::new(Kind::Usage, message)
-            .with_hint("use letters, digits, `_` and `-`, at most 64 characters"));
+
+    /// The tenant that these values of `--tenant` select, if they are one name and no pattern.
+    pub fn only_one(selected: &[String]) -> Option<Tenant> {
+        match selected {
+            [name] if is_tenant_name(name) => Some(Tenant::named(name)),
+            _ => None,
+        }
     }
-    Ok(Tenant::named(name))
+
+    /// What becomes of the tenant, for a plan.
+    pub fn words(&self) -> String {
+        match (self.from.name(), self.to.name()) {
+            (Some(from), Some(to)) => format!("`{from}` becomes `{to}`"),
+            (Some(from), None) => format!("none; the collection gets the objects of `{from}`"),
+            (None, _) => format!("`{}` gets all objects", self.to),
+        }
+    }
 }
 
 impl Page {

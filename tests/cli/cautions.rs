@@ -164,6 +164,14 @@ fn objects_that_the_target_will_delete_are_announced() {
             says(&ended, "will delete 2 expired objects");
             says(&ended, r#"{"objectTtlConfig":null}"#);
         }
+        let mut renamed = rule.clone();
+        renamed["objectTtlConfig"]["deleteOn"] = json!("ends");
+        renamed["properties"] = json!({"until": {"name": "ends"}});
+        write(&world, "renamed.json", &renamed);
+        let ended = world.run(&format!(
+            "{verb} Renamed --schema-patch renamed.json --dry-run"
+        ));
+        says(&ended.with(0), "will delete 2 expired objects");
     }
 }
 

@@ -252,6 +252,7 @@ const COPY: &[Case] = &[
             "--target-node-url {url}",
             "--target-grpc-url {grpc}",
             "--target-api-key-file key",
+            "--target-header X-Target=@key",
             "--target-client-cert {pem}/signed.pem",
             "--target-client-key {pem}/signed.key",
         ],
@@ -267,6 +268,7 @@ const COPY: &[Case] = &[
     ),
     ("Article New --block-writes", &["--leave-blocked"]),
     ("Article New --verify", &["--tenant-for-all one"]),
+    ("Days New --schema-patch dates.json", &["--coerce-dates"]),
     ("Article New", &["--sync"]),
     ("Article New --sync", &["--max-deletes 5", "--adopt"]),
     ("Article New", &["--no-wait-for-index"]),
@@ -495,6 +497,16 @@ impl<'a> Stage<'a> {
             ..Settings::default()
         };
         let world = World::over(settings, data());
+        if line.contains("Days") {
+            let days =
+                json!({"class": "Days", "properties": [{"name": "day", "dataType": ["text"]}]});
+            support::post(world.sandbox.addr(), "/v1/schema", &days.to_string());
+            for number in 0..20 {
+                let id = sample_id("Days", 1, number).to_string();
+                let day = json!({"class": "Days", "id": id, "properties": {"day": "2020-01-02"}, "vector": [1, number]});
+                support::post(world.sandbox.addr(), "/v1/objects", &day.to_string());
+            }
+        }
         let ids: Vec<String> = (0..20)
             .map(|at| sample_id("Article", 1, at).to_string())
             .collect();
@@ -514,6 +526,10 @@ impl<'a> Stage<'a> {
             ("variables", "ELYSIACTL_COLOR=never\n".to_owned()),
             ("ids", ids.join("\n")),
             ("patch.json", json!({"description": "patched"}).to_string()),
+            (
+                "dates.json",
+                json!({"properties": {"day": {"dataType": ["date"]}}}).to_string(),
+            ),
             ("shop.json", shop().to_string()),
             ("flat.jsonl", flat.collect()),
             ("dump.jsonl", dump),

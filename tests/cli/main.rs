@@ -32,6 +32,7 @@ mod monitoring;
 mod object_stores;
 mod output;
 mod owner;
+mod patches;
 mod permissions;
 mod pipes;
 mod plans;

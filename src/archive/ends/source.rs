@@ -10,6 +10,7 @@ use crate::archive::ends::unit::Unit;
 use crate::archive::layout::Taken;
 use crate::archive::open::{Archive, Opened};
 use crate::archive::trailer::Frame;
+use crate::archive::view::View;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
@@ -23,6 +24,7 @@ const LANES: u64 = 4;
 /// The objects of an archive as a source.
 pub struct ArchiveSource {
     archive: Arc<Opened>,
+    view: View,
     open: Mutex<HashMap<LaneId, Unit>>,
     has_objects: bool,
     selection: Arc<Selection>,
@@ -58,6 +60,7 @@ impl Archive {
     pub fn source(&self) -> ArchiveSource {
         ArchiveSource {
             archive: self.0.clone(),
+            view: self.1.clone(),
             open: Mutex::default(),
             has_objects: true,
             selection: Arc::default(),
@@ -153,16 +156,13 @@ impl ArchiveSource {
             self.archive.read_whole.lock().insert(at.0);
         }
         let page = page(taken, end, end.0 >= to);
-        self.selection.of(match &self.archive.tenant_for_all {
-            Some(tenant) => page.in_tenant(tenant),
-            None => page,
-        })
+        self.view.show(page, &self.selection)
     }
 
     /// False if the table of contents shows that nothing in the unit is selected; then the unit is not read.
     fn is_wanted(&self, index: u64) -> bool {
         let frame = self.archive.frame(index);
-        frame.is_none_or(|frame| frame.is_touched_by(&self.selection))
+        self.view.touches(index, frame, &self.selection)
     }
 
     fn read_or_blame(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::globals::HeaderArg;
 use super::job::{JobFlags, ResumeArgs};
 use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
 use super::servers::TargetArgs;
@@ -59,9 +60,12 @@ pub(crate) struct CopyArgs {
     /// With --to: append this to the name of every collection
     #[arg(long, value_name = "S", conflicts_with = "names", requires = "to")]
     pub name_suffix: Option<String>,
-    /// Copy a collection without tenants into this tenant of the target
-    #[arg(long, value_name = "TENANT", conflicts_with_all = ["tenants", "shards"])]
+    /// Copy a collection without tenants, or the one tenant of --tenant, into this tenant of the target
+    #[arg(long, value_name = "TENANT", conflicts_with = "shards")]
     pub tenant_for_all: Option<String>,
+    /// Add the missing time or zone to dates: 2024-01-01 becomes 2024-01-01T00:00:00Z
+    #[arg(long, requires = "schema_patch", help_heading = "Definition")]
+    pub coerce_dates: bool,
     #[command(flatten)]
     pub definition: DefinitionFlags,
     /// Activate inactive tenants of the source to read them, eight at a time
@@ -92,6 +96,9 @@ pub(crate) struct CopyArgs {
         help_heading = "Clusters"
     )]
     pub target_node_url: Vec<String>,
+    /// Like --header, for the server of B, such as the key of its vectorizer
+    #[arg(long = "target-header", value_name = "NAME=@FILE", value_parser = HeaderArg::typed, help_heading = "Server of B")]
+    pub target_headers: Vec<HeaderArg>,
 }
 
 /// How the target follows a source that changes.

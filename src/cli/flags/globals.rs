@@ -146,7 +146,7 @@ pub struct HeaderArg(pub SecretString);
 
 impl HeaderArg {
     // Checked later, where the error can omit the value.
-    fn typed(text: &str) -> Result<Self, Infallible> {
+    pub(super) fn typed(text: &str) -> Result<Self, Infallible> {
         Ok(HeaderArg(SecretString::from(text)))
     }
 }

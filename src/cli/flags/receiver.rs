@@ -52,8 +52,8 @@ pub(crate) struct WriteFlags {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Definition")]
 pub(crate) struct DefinitionFlags {
-    /// Apply this JSON merge patch (RFC 7396) to the definition
-    #[arg(long, value_name = "FILE", conflicts_with = "merge")]
+    /// Apply this JSON merge patch (RFC 7396) to the definition; `properties` may be an object by name
+    #[arg(long, value_name = "FILE")]
     pub schema_patch: Option<PathBuf>,
     /// Replication factor of the new collection [default: as in the original]
     #[arg(long, value_name = "N", conflicts_with = "merge", value_parser = values::at_least_one)]

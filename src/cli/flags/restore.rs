@@ -160,7 +160,7 @@ pub struct ForeignArgs {
     /// Turn ids that are not UUIDs into UUIDs, as the clients of Weaviate do
     #[arg(long)]
     pub derive_ids: bool,
-    /// The tenant of objects that name none
+    /// The tenant of objects that name none, or the new name of the one tenant of --tenant
     #[arg(long, value_name = "TENANT", help_heading = "Target")]
     pub tenant_for_all: Option<String>,
     /// Add the missing time or zone to dates: 2024-01-01 becomes 2024-01-01T00:00:00Z

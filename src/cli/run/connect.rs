@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use super::super::config::profile::ProfileSettings;
 use super::super::config::secrets::Credential;
 use super::super::config::{self, OfJob, Origin, Purpose, Request, Settings, Sourced, places};
+use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::flags::{Environment, Globals};
 use crate::error::{Error, Kind, Result};
@@ -65,6 +66,8 @@ pub(super) struct Named<'a> {
     pub profile: Option<&'a str>,
     /// The flags about the server of the second end; without any for the first.
     pub target: &'a TargetArgs,
+    /// Headers for the second end alone.
+    pub headers: &'a [HeaderArg],
     pub purpose: Purpose,
 }
 
@@ -92,6 +95,13 @@ impl Named<'_> {
             args.token_file.clone_from(&target.target_token_file);
             globals.variables.remove("api-key-file");
             globals.variables.remove("token-file");
+        }
+        if !self.headers.is_empty() {
+            // Those of a variable must not pass for typed ones, which go to any address.
+            if globals.variables.remove("header").is_some() {
+                args.headers.clear();
+            }
+            args.headers.extend_from_slice(self.headers);
         }
         if target.target_client_cert.is_some() {
             args.client_cert.clone_from(&target.target_client_cert);

@@ -397,6 +397,7 @@ fn options(
     }
     let foreign = Reading {
         tenant_for_all: None,
+        coerce_dates: false,
         ..request.reading.clone()
     };
     if archive.is_ours() && !(foreign.is_plain() && request.columns.is_plain()) {
@@ -405,7 +406,7 @@ fn options(
             format!(
                 "`{file}` is an archive of elysiactl, which needs none of the options for files of other programs"
             ),
-        ));
+        ).with_hint(r#"to rename or drop a property, pass --schema-patch with a patch such as {"properties":{"old":{"name":"new"},"other":null}}"#));
     }
     let name = new_name(args, &archived)?;
     if args.write.merge || args.replace {

@@ -44,7 +44,9 @@ impl Run {
 fn without_secrets(words: impl Iterator<Item = String>) -> Vec<String> {
     let is_secret = |flag: &str, value: &str| {
         let has_password = flag.ends_with("-url") && value.contains('@');
-        flag == "--ping-url" || has_password || flag == "--header" && !value.contains("=@")
+        flag == "--ping-url"
+            || has_password
+            || ["--header", "--target-header"].contains(&flag) && !value.contains("=@")
     };
     let (mut shown, mut last) = (Vec::new(), String::new());
     for word in words.filter(|word| word != "--") {

@@ -17,9 +17,9 @@ use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::receiver::{Content, ContentHasher};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::format::Shape;
+use crate::format::{Conversion, Shape};
 use crate::model::{Definition, Key, Renames, Tenant, Times};
-use crate::pipe::{Page, Selection};
+use crate::pipe::{Page, Selection, TenantMove};
 use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, with_names};
 
@@ -140,10 +140,11 @@ impl End {
         }
     }
 
-    fn shown_in(self, tenant: Option<Tenant>) -> Self {
+    /// Reads the objects as the target gets them.
+    fn converted(self, moved: Option<TenantMove>, conversion: Option<Arc<Conversion>>) -> Self {
         End {
-            keys: self.keys.shown_in(tenant.clone()),
-            objects: self.objects.shown_in(tenant),
+            keys: self.keys.shown_in(moved.clone()),
+            objects: self.objects.shown_in(moved).converted(conversion),
             ..self
         }
     }
@@ -191,6 +192,8 @@ pub(super) struct Comparison {
     pub rejected: BTreeSet<Key>,
     /// Properties that are not copied.
     pub hidden: BTreeSet<String>,
+    /// The properties of the source that hold references, by their new names.
+    pub references: BTreeSet<String>,
     /// Vectors that the target computes where the source has none.
     pub computed: BTreeSet<String>,
     /// The versions that the target has; other objects are compared by their contents. `None` compares those that were
@@ -209,8 +212,10 @@ impl Comparison {
         (tenants, renames): (&[Tenant], Renames),
     ) -> Result<Self> {
         let (with_vectors, definition) = (!request.skip_vectors, &source.definition);
+        let references = request.reshape.reference_names(definition)?;
+        let conversion = request.conversion(definition, made)?;
         let hidden = match request.skip_references {
-            true => definition.reference_names()?,
+            true => references.clone(),
             false => BTreeSet::new(),
         };
         let selection = request.subset.selection(definition)?;
@@ -226,11 +231,12 @@ impl Comparison {
             policy: session.context().policy,
             source: End::new(source, tenants, with_vectors, shape)
                 .only(&selection)
-                .shown_in(request.added_tenant()),
+                .converted(request.moved.clone(), conversion),
             target: End::new(target, &written, with_vectors, Shape::of(made)?),
             began: 0,
             rejected: BTreeSet::new(),
             hidden,
+            references,
             computed: computed_vectors(request, made)?,
             copied: None,
             is_filtered: !selection.filters.is_empty(),

@@ -171,10 +171,7 @@ impl Member<'_> {
     async fn gone(&self, rejected: &BTreeSet<Key>, tenants: &SourceTenants) -> Result<u64> {
         let mut gone = 0;
         for key in rejected.iter().take(MAX_LOOKED_UP) {
-            let key = match self.request.tenant_for_all {
-                Some(_) => &Key::of(key.id),
-                None => key,
-            };
+            let key = &key.in_tenant(self.request.tenant_in_source(&key.tenant));
             let there = self.source.has_object(&self.request.collection, key);
             // A request for an object of an inactive tenant would fail, or activate it.
             let is_active = tenants.active.binary_search(&key.tenant).is_ok();
@@ -215,7 +212,8 @@ impl Member<'_> {
                 ..self.selection.clone()
             },
             renames: self.renames.clone(),
-            tenant_for_all: self.request.added_tenant(),
+            moved: self.request.moved.clone(),
+            conversion: self.conversion.clone(),
             rejected: self.rejected(facts)?,
             merged: !self.owns_target(facts)?,
             keeps: self.request.keeps_existing(),

@@ -21,7 +21,7 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Renames, Tenant};
-use crate::pipe::{Selection, tenant_for_all};
+use crate::pipe::Selection;
 use crate::weaviate::{
     Client, Collection, CollectionSource, Fitted, Role, with_names, with_tenants,
     without_references,
@@ -59,7 +59,10 @@ impl Ends {
                     source.address()
                 ),
             )
-            .with_hint("choose another name for the target, or name its server"));
+            .with_hint(match request.tenant_for_all {
+                Some(_) => "to copy a tenant within its collection, back it up with --tenant, and restore it with --tenant, --tenant-for-all and --merge",
+                None => "choose another name for the target, or name its server",
+            }));
         }
         let source_version = lookup::version_and_grpc(session, &source).await?;
         let mut sources = Vec::new();
@@ -141,10 +144,20 @@ impl CollectionPlan {
         earlier: RecordedEnds,
         renames: Renames,
     ) -> Result<Self> {
+        let request = &request.with_move(&ends.found.definition)?;
         let selection = request.subset.selection(&ends.found.definition)?;
         let activated = &earlier.activated;
         let reads = request.reads();
         let seen = SourceState::look(session, &ends.source, &ends.found, reads, activated).await?;
+        if let Some(tenant) = request.moved_tenant().filter(|_| seen.chosen.is_empty()) {
+            let message = format!(
+                "tenant `{tenant}` of `{}` is not active",
+                request.collection
+            );
+            return Err(Error::new(Kind::SourceRefused, message)
+                .with_kept("nothing was written")
+                .with_hint("activate it, or pass --activate-tenants"));
+        }
         let wanted = match earlier.definition {
             // The source may have changed since the target was created.
             Some(definition) => Wanted {
@@ -292,8 +305,10 @@ impl CollectionPlan {
     /// Refuses a definition with tenants for objects without one, and the reverse.
     fn check_tenancy(&self) -> Result<()> {
         let (source, name) = (&self.request.collection, &self.request.name);
-        let objects_have_tenants =
-            self.request.tenant_for_all.is_some() || self.ends.found.definition.has_tenants()?;
+        let objects_have_tenants = match &self.request.moved {
+            Some(moved) => moved.to != Tenant::NONE,
+            None => self.ends.found.definition.has_tenants()?,
+        };
         let (message, hint) = match (self.fitted.definition.has_tenants()?, objects_have_tenants) {
             (true, false) => (
                 format!("`{name}` would have tenants, but the objects of `{source}` have none"),
@@ -342,7 +357,7 @@ impl CollectionPlan {
         let wishes = (request.rules(), !request.skip_vectors);
         check_lacks(session, server, &self.fitted, wishes)?;
         warn_of_erased(session, &self.there, wishes)?;
-        self.cautions.iter().for_each(|it| session.warn(&it.text));
+        self.cautions.iter().for_each(|it| it.tell(session));
         self.warn_of_partial_move(session);
         identity::warn_of_unfinished_writers(session, &self.ends.source, &request.collection)
             .await?;
@@ -351,7 +366,9 @@ impl CollectionPlan {
         }
         self.check_tenancy()?;
         if definition.has_tenants()? {
-            let (name, tenants) = (&request.name, &request.tenants);
+            let added = Vec::from_iter(request.tenant_for_all.clone());
+            let tenants = request.moved_tenant().map_or(&request.tenants, |_| &added);
+            let name = &request.name;
             lookup::check_sees_all_tenants(session, target, name, tenants).await?;
         }
         if request.switch_alias.is_some() && !has_aliases(&self.ends.version) {
@@ -392,6 +409,7 @@ impl CollectionPlan {
         let counted = counted.map(|(tenant, _)| tenant);
         let filled = counted.chain(&self.seen.to_activate);
         let filled = filled.filter_map(Tenant::name).map(str::to_owned);
+        let filled = filled.filter(|_| request.moved.is_none());
         Existing {
             session,
             client: &self.ends.target,
@@ -406,13 +424,20 @@ impl CollectionPlan {
 
 /// The definition of the source with the new name and the user's changes.
 fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Result<Wanted> {
-    let mut definition = request.subset.narrow(with_names(source, renames)?)?;
-    if let Some(name) = &request.tenant_for_all {
-        tenant_for_all(name, source)?;
+    let (reshape, mut definition) = (&request.reshape, with_names(source, renames)?);
+    // A list of properties replaces the selected ones. Changes by name may concern any property.
+    let is_by_name = !reshape.by_name().is_empty();
+    if !is_by_name {
+        definition = request.subset.narrow(definition)?;
+    }
+    if request.tenant_for_all.is_some() {
         definition = with_tenants(definition)?;
     }
-    let mut wanted = request.reshape.apply(&definition, &request.name)?;
-    request.reshape.convert_indexes(source, &mut wanted)?;
+    let mut wanted = reshape.apply(&definition, &request.name, renames)?;
+    if is_by_name {
+        wanted.definition = reshape.narrow(&request.subset, source, wanted.definition)?;
+    }
+    reshape.complete(source, &mut wanted)?;
     if request.skip_references {
         wanted.definition = without_references(&wanted.definition)?;
     }

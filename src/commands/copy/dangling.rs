@@ -23,7 +23,7 @@ impl Member<'_> {
             return Ok(found);
         }
         let mut rejected = Vec::from_iter(self.rejected(facts)?);
-        if rejected.is_empty() {
+        if rejected.is_empty() || self.request.moved_tenant().is_some() {
             return Ok(found);
         }
         self.seen.presence.refresh().await?;
@@ -62,9 +62,8 @@ impl Member<'_> {
 
     /// The tenant of these objects must be active at both ends.
     async fn dangling_among(&self, comparison: &Comparison, keys: &[Key]) -> Result<Vec<Key>> {
-        let references = self.source_definition.reference_names()?;
         let hasher = |end: &End| ContentHasher {
-            references: references.clone(),
+            references: comparison.references.clone(),
             computed: comparison.computed.clone(),
             ..ContentHasher::without(end.shape.clone(), BTreeSet::new())
         };

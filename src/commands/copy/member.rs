@@ -20,12 +20,13 @@ use crate::commands::live::source::{Inactive, SourceState};
 use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable, UNCOUNTED};
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{
-    Additions, ConflictSink, ContentHasher, ExistingObjects, Target, lost_blobs,
+    Additions, ConflictSink, ContentHasher, ExistingObjects, Target, inherit, lost_blobs,
 };
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::event::Event;
+use crate::format::Conversion;
 use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
@@ -54,7 +55,16 @@ impl Definitions {
             !(removed.contains(&it.name) || request.skip_references && it.is_reference())
         });
         let names = wanted.into_iter().map(|property| property.name).collect();
-        Additions::of(&with_properties(&source, &names)?, &self.target)
+        let new = Additions::of(&with_properties(&source, &names)?, &self.target)?;
+        if new.is_empty() || request.reshape.is_empty() {
+            return Ok(new);
+        }
+        // The target may have another vectorizer.
+        let whole = inherit(
+            &request.reshape.renamed(&source)?,
+            &new.in_addition_to(&self.target)?,
+        )?;
+        Additions::of(&whole, &self.target)
     }
 
     /// True if the source has other vectors than before. Dropping one changes objects without a new update time.
@@ -79,6 +89,8 @@ pub(super) struct Member<'a> {
     /// The source before the copy.
     pub seen: SourceState,
     pub selection: Selection,
+    /// What becomes of the selected objects, by the definitions at the start of this run.
+    pub conversion: Option<Arc<Conversion>>,
     /// The new names of all collections of the group.
     pub renames: Renames,
     /// The version of the target's server.
@@ -193,6 +205,7 @@ impl Member<'_> {
             self.seen.chosen.binary_search(&tenant).is_ok()
         };
         let chosen = self.seen.tenants.iter().filter(is_chosen);
+        let chosen = chosen.filter(|_| self.request.moved.is_none());
         let added = self.request.tenant_for_all.clone().map(|name| TenantState {
             name,
             status: TenantStatus::Hot,
@@ -209,6 +222,9 @@ impl Member<'_> {
 
     /// The tenants that are copied and still exist.
     pub fn copied(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
+        if let Some(moved) = &self.request.moved {
+            return Ok(vec![moved.from.clone()]);
+        }
         let (tenants, followed) = (&facts.created()?.tenants, facts.followed_tenants());
         let created: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
         let is_copied = |tenant: &&Tenant| {
@@ -228,7 +244,8 @@ impl Member<'_> {
             .source(fields, tenants.to_vec())
             .counted(self.seen.counts.iter().cloned())
             .only(self.selection.clone())
-            .shown_in(self.request.added_tenant());
+            .shown_in(self.request.moved.clone())
+            .converted(self.conversion.clone());
         ActivatingSource::new(
             source,
             &self.seen.live,
@@ -253,7 +270,7 @@ impl Member<'_> {
     pub fn object_sink(&self, source: &Definition, made: &Definition) -> Result<CollectionSink> {
         let target = &self.target;
         let requirements = Requirements::of_live_source(made, !self.request.revectorize)?;
-        let references = source.reference_names()?;
+        let references = self.request.reshape.reference_names(source)?;
         let sink = target.sink(made)?;
         Ok(sink.requiring(requirements.without(references)))
     }
@@ -335,7 +352,12 @@ impl Member<'_> {
         let shape = written_shape(made, &self.renames)?;
         let ours = ContentHasher {
             hidden_vectors: self.selection.left_out.clone(),
-            ..ContentHasher::without(shape, self.source_definition.reference_names()?)
+            ..ContentHasher::without(
+                shape,
+                self.request
+                    .reshape
+                    .reference_names(&self.source_definition)?,
+            )
         };
         ExistingObjects::of(&self.target, made, ours, !self.request.skip_vectors)
     }

@@ -5,6 +5,7 @@ mod cancel;
 mod changes;
 mod checks;
 mod collection_plan;
+mod conversion;
 mod dangling;
 mod earlier;
 mod expiry;
@@ -19,6 +20,7 @@ mod searchable;
 mod sent;
 mod source;
 mod sync;
+mod tenant_move;
 mod tenants;
 mod verb;
 
@@ -45,7 +47,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{self, ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, State};
-use crate::model::{CollectionName, Tenant, matches_glob};
+use crate::model::{CollectionName, matches_glob};
 use crate::sync::Mutex;
 pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
@@ -67,16 +69,6 @@ impl CopyOptions {
             with_data: true,
             with_vectors: !self.skip_vectors,
         }
-    }
-
-    /// The tenant in which the objects of a source without tenants are read, written and recorded.
-    fn added_tenant(&self) -> Option<Tenant> {
-        self.tenant_for_all.as_deref().map(Tenant::named)
-    }
-
-    /// The tenant of the target that gets the objects of this tenant of the source.
-    fn tenant_in_target(&self, tenant: &Tenant) -> Tenant {
-        self.added_tenant().unwrap_or_else(|| tenant.clone())
     }
 
     fn selects_tenant(&self, name: &str) -> bool {
@@ -235,6 +227,7 @@ impl Operation for CopyOperation<'_> {
             planned.choose_vectors(recorded.transpose()?)?;
             if continued.is_none() {
                 planned.find_expired(self.session).await?;
+                Box::pin(planned.check_conversion(self.session)).await?;
             }
         }
         plan::blocked_writes::estimate(self.session, &mut group).await?;
@@ -482,6 +475,8 @@ fn member<'a>(
         session,
         request: request.clone(),
         source,
+        conversion: request
+            .conversion(&planned.ends.found.definition, &planned.wanted.definition)?,
         source_version: planned.ends.found.version,
         source_definition: planned.ends.found.definition,
         source_guard: Arc::new(source_guard),

@@ -64,6 +64,9 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
     if let Some(name) = &request.tenant_for_all {
         settings.push((TENANT_FOR_ALL.to_owned(), name.clone()));
     }
+    if request.coerce_dates {
+        settings.push(("coerce dates".to_owned(), "yes".to_owned()));
+    }
     if request.sync.is_some() {
         settings.push((SYNC.to_owned(), "yes".to_owned()));
     }

@@ -18,7 +18,7 @@ use crate::commands::receiver::Writer;
 use crate::commands::session::Running;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Job};
-use crate::model::{Key, Tenant};
+use crate::model::Key;
 use crate::pipe::{Budget, Page, Reject, Selection};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
@@ -107,8 +107,8 @@ impl CopiedObjects<'_> {
             .await?
             .active;
         let mut readable = keys.to_vec();
-        readable
-            .retain(|key| active == [Tenant::NONE] || active.binary_search(&key.tenant).is_ok());
+        let in_source = |key: &Key| member.request.tenant_in_source(&key.tenant).clone();
+        readable.retain(|key| active.binary_search(&in_source(key)).is_ok());
         let sent = Sent::open(&member.target.folder, member.number, &copier.comparison)?;
         let intend = |page: Page| {
             sent.as_ref()
@@ -119,7 +119,7 @@ impl CopiedObjects<'_> {
             let page = intend(copier.comparison.source.read(some).await?)?;
             results.push(Box::pin(copier.write(member, page)).await?);
         }
-        let tenants = BTreeSet::from_iter(keys.iter().map(|key| key.tenant.clone()));
+        let tenants = BTreeSet::from_iter(keys.iter().map(in_source));
         let inactive = Vec::from_iter(&tenants & &member.seen.to_activate);
         if !inactive.is_empty() {
             let wanted = Arc::new(Selection {

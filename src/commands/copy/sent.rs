@@ -36,9 +36,8 @@ impl Sent {
             return Ok(None);
         }
         let path = folder.versions_path(member)?;
-        let references = comparison.source.live.definition.reference_names()?;
         let hasher = |end: &End| ContentHasher {
-            hidden: references.clone(),
+            hidden: comparison.references.clone(),
             ..comparison.hasher(end)
         };
         let is_new = !path.with_extension("found").exists();

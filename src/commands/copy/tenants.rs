@@ -6,7 +6,7 @@ use crate::commands::copy::changes::Changes;
 use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
 use crate::commands::copy::member::Member;
 use crate::commands::live::tenants::presence;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
@@ -33,6 +33,27 @@ impl SourceTenants {
 }
 
 impl Member<'_> {
+    /// The only tenant that is copied. The target has it under another name, so nothing there follows its state.
+    async fn state_of_moved(&self, tenant: &Tenant) -> Result<SourceTenants> {
+        let (name, mut found) = (&self.request.collection, SourceTenants::default());
+        let all = self.source.tenants(name).await?;
+        match all
+            .iter()
+            .find(|it| it.name == tenant.as_str())
+            .map(|it| it.status)
+        {
+            Some(TenantStatus::Hot) => found.active.push(tenant.clone()),
+            // It was read while the copy had activated it.
+            Some(_) if self.seen.to_activate.contains(tenant) => {}
+            Some(_) => found.closed.push(tenant.to_string()),
+            None => {
+                let message = format!("tenant `{tenant}` of `{name}` was deleted during the copy");
+                return Err(Error::new(Kind::SourceRefused, message));
+            }
+        }
+        Ok(found)
+    }
+
     /// Compares the tenants of both ends. Those that applications have activated in the source are compared from now on,
     /// so they are activated in the target, too.
     pub(super) async fn source_tenants(
@@ -45,6 +66,9 @@ impl Member<'_> {
                 active: vec![Tenant::NONE],
                 ..SourceTenants::default()
             });
+        }
+        if let Some(tenant) = self.request.moved_tenant() {
+            return self.state_of_moved(tenant).await;
         }
         let created = facts.created()?;
         // True for tenants that were active.

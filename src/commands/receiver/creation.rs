@@ -301,7 +301,9 @@ impl Target<'_> {
         if !asked.references()?.is_empty()
             && let Collection::Found(found) = self.client.collection(&self.name).await?
         {
-            for property in Additions::of(asked, &found)?.bodies() {
+            // Named vectors beside an unnamed one come later, and with them the settings for their modules.
+            let first = Definition::parse(creatable_as_it_is(asked)?.create.to_string())?;
+            for property in Additions::of(&first, &found)?.bodies() {
                 self.client.add_property(&self.name, property).await?;
             }
         }

@@ -1,13 +1,18 @@
 //! The definition of the target collection: that of the source with the user's changes.
 
-use serde_json::Value;
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
 
 use crate::commands::receiver::Caution;
 use crate::commands::receiver::index_type::{is_compressed, kept_settings};
 use crate::commands::receiver::modules::without_modules;
+use crate::commands::receiver::patch::{self, ByName, merge, refusal};
+use crate::commands::receiver::{patch_check, unnamed_vector, vectorizer};
+use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Definition, set_member};
-use crate::weaviate::{definitions_match, with_name};
+use crate::model::{CollectionName, Definition, PropertyType, Renames, set_member};
+use crate::weaviate::{definitions_match, with_name, with_names, with_properties};
 
 /// The user's changes to a definition.
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
@@ -16,7 +21,7 @@ pub struct Reshape {
     pub schema: Option<Definition>,
     /// True to create the collection without vectorizer modules.
     pub without_vectorizers: bool,
-    /// A JSON merge patch (RFC 7396) for the definition.
+    /// A JSON merge patch (RFC 7396) for the definition. Its `properties` may also be an object with changes by name.
     pub patch: Option<Value>,
     /// The number of replicas.
     pub replication_factor: Option<u32>,
@@ -45,11 +50,87 @@ impl Reshape {
             && self.shards.is_none()
     }
 
-    /// Applies the changes to the definition of the source, and renames it to `name`.
+    /// What the patch does to properties by their names.
+    pub(in crate::commands) fn by_name(&self) -> ByName<'_> {
+        ByName::of(self.patch.as_ref())
+    }
+
+    /// True if the patch turns multi-tenancy off.
+    pub(in crate::commands) fn removes_tenants(&self) -> bool {
+        let settings = self
+            .patch
+            .as_ref()
+            .and_then(|it| it.get("multiTenancyConfig"));
+        settings.is_some_and(|it| it.is_null() || it.get("enabled").is_some_and(|it| *it != true))
+    }
+
+    /// The definition of the source, in which the properties have their new names.
+    pub(in crate::commands) fn renamed(&self, source: &Definition) -> Result<Definition> {
+        let mut value = source.value()?;
+        self.by_name().rename_in(&mut value);
+        Definition::parse(value.to_string())
+    }
+
+    /// The definition of the target, in which the properties have their names in `source`. Filters need these.
+    pub(in crate::commands) fn with_old_names(
+        &self,
+        source: &Definition,
+        target: &Definition,
+    ) -> Result<Definition> {
+        let back = |old: PropertyType| {
+            Some((
+                self.by_name().new_name(&old.name)?,
+                json!({"name": old.name}),
+            ))
+        };
+        let names = Value::from_iter(source.properties()?.into_iter().filter_map(back));
+        let mut value = target.value()?;
+        ByName::of(Some(&json!({"properties": names}))).rename_in(&mut value);
+        Definition::parse(value.to_string())
+    }
+
+    /// The names of the properties of `source` that hold references, after the changes.
+    pub(in crate::commands) fn reference_names(
+        &self,
+        source: &Definition,
+    ) -> Result<BTreeSet<String>> {
+        let names = source.reference_names()?.into_iter();
+        Ok(names
+            .filter_map(|name| self.by_name().new_name(&name))
+            .collect())
+    }
+
+    /// Keeps the selected properties of a changed definition, and those that the patch adds by name.
+    pub(in crate::commands) fn narrow(
+        &self,
+        subset: &Subset,
+        source: &Definition,
+        changed: Definition,
+    ) -> Result<Definition> {
+        if subset.properties.is_empty() {
+            return Ok(changed);
+        }
+        let (by_name, known) = (
+            self.by_name(),
+            self.schema.as_ref().unwrap_or(source).properties()?,
+        );
+        let added = by_name
+            .names()
+            .filter(|name| known.iter().all(|it| it.name != **name));
+        let names = subset.properties.iter().chain(added);
+        with_properties(
+            &changed,
+            &names.filter_map(|name| by_name.new_name(name)).collect(),
+        )
+    }
+
+    /// Applies the changes to the definition of the source, and renames it to `name`. `renames` has the new names of its
+    /// group.
     pub(in crate::commands) fn apply(
         &self,
         source: &Definition,
         name: &CollectionName,
+        renames: &Renames,
     ) -> Result<Wanted> {
         let source = with_name(source, name)?;
         if self.is_empty() {
@@ -63,17 +144,23 @@ impl Reshape {
             Some(schema) => with_name(schema, name)?,
             None => source.clone(),
         };
-        let definition = self.change(base)?;
-        if definition.name()? != *name {
-            return Err(
-                Error::new(Kind::Usage, "the patch changes the name of the collection")
-                    .with_hint("pass --name <NEW>"),
-            );
+        let mut reshape = self.clone();
+        // The saved definition of the source is a patch that changes nothing.
+        if let Some(patch) = &self.patch
+            && let Ok(saved) = Definition::parse(patch.to_string())
+            && renames.name(saved.name()?.as_str()) == name.as_str()
+            && saved.name()? != *name
+        {
+            reshape.patch = Some(with_names(&saved, renames)?.value()?);
         }
-        let changes = definitions_match(&source, &definition)?
-            .iter()
-            .map(|it| format!("{} from {} to {}", it.path, it.one, it.two))
-            .collect();
+        let definition = reshape.change(base)?;
+        if definition.name()? != *name {
+            return Err(refusal(
+                "the patch changes the name of the collection",
+                "remove `class` from the patch, and name the new collection in the command",
+            ));
+        }
+        let changes = differences(&source, &definition)?;
         Ok(Wanted {
             definition,
             changes,
@@ -81,14 +168,42 @@ impl Reshape {
         })
     }
 
-    /// Removes the settings of its old type from each vector index whose type the patch has changed.
+    /// Makes the changes that follow from those of the user, and refuses a result that the server would refuse.
     ///
     /// This is a step of its own, because the identity of a restore holds the definition without it.
-    pub(in crate::commands) fn convert_indexes(
+    pub(in crate::commands) fn complete(
         &self,
         source: &Definition,
         wanted: &mut Wanted,
     ) -> Result<()> {
+        if self.patch.is_none() && self.schema.is_none() {
+            return Ok(());
+        }
+        self.convert_indexes(source, wanted)?;
+        let mut value = wanted.definition.value()?;
+        let base = self.renamed(self.schema.as_ref().unwrap_or(source))?;
+        let mut old = base.value()?;
+        if self.without_vectorizers {
+            remove_vectorizers(&base, &mut old)?;
+        }
+        unnamed_vector::move_settings(&old, &mut value)?;
+        let mut completed = wanted.definition.clone();
+        if value != completed.value()? {
+            completed = Definition::parse(value.to_string())?;
+        }
+        let completed = vectorizer::inherit(&self.renamed(source)?, &completed)?;
+        if let Some(patch) = &self.patch {
+            patch_check::check(&old, patch, &completed)?;
+        }
+        wanted
+            .changes
+            .extend(differences(&wanted.definition, &completed)?);
+        wanted.definition = completed;
+        Ok(())
+    }
+
+    /// Removes the settings of its old type from each vector index whose type the patch has changed.
+    fn convert_indexes(&self, source: &Definition, wanted: &mut Wanted) -> Result<()> {
         let Some(patch) = &self.patch else {
             return Ok(());
         };
@@ -135,7 +250,10 @@ impl Reshape {
             remove_vectorizers(&base, &mut value)?;
         }
         if let Some(patch) = &self.patch {
-            merge(&mut value, patch);
+            patch::apply(&mut value, patch)?;
+        }
+        if self.removes_tenants() && base.has_tenants()? {
+            remove_settings_of_tenants(&mut value);
         }
         if let Some(factor) = self.replication_factor {
             set_member(&mut value, &["replicationConfig", "factor"], factor.into())?;
@@ -144,6 +262,28 @@ impl Reshape {
             set_shards(&mut value, shards)?;
         }
         Definition::parse(value.to_string())
+    }
+}
+
+fn differences(old: &Definition, new: &Definition) -> Result<Vec<String>> {
+    let all = definitions_match(old, new)?.into_iter();
+    Ok(all
+        .map(|it| format!("{} from {} to {}", it.path, it.one, it.two))
+        .collect())
+}
+
+/// A collection with tenants has zeros as its sharding settings, and the server refuses their automation without them.
+fn remove_settings_of_tenants(class: &mut Value) {
+    if let Some(sharding) = class
+        .get_mut("shardingConfig")
+        .and_then(Value::as_object_mut)
+    {
+        sharding.retain(|_, value| *value != 0 && *value != "");
+    }
+    for flag in ["autoTenantCreation", "autoTenantActivation"] {
+        if class["multiTenancyConfig"][flag] == true {
+            merge(class, &json!({"multiTenancyConfig": {flag: false}}));
+        }
     }
 }
 
@@ -157,24 +297,6 @@ fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> 
         }
     }
     Ok(())
-}
-
-/// RFC 7396: objects are merged by member, null removes a member, and any other value replaces the old one.
-fn merge(target: &mut Value, patch: &Value) {
-    let Value::Object(members) = patch else {
-        *target = patch.clone();
-        return;
-    };
-    if !target.is_object() {
-        *target = Value::Object(serde_json::Map::new());
-    }
-    let Value::Object(into) = target else { return };
-    for (name, value) in members {
-        match value {
-            Value::Null => drop(into.remove(name)),
-            value => merge(into.entry(name).or_insert(Value::Null), value),
-        }
-    }
 }
 
 /// The server derives the other numbers in the sharding configuration from this one.
@@ -199,7 +321,6 @@ fn set_shards(class: &mut Value, shards: u32) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn a_merge_patch_follows_its_rfc() {

@@ -11,6 +11,7 @@ mod by_hand;
 mod compatibility;
 mod conflicts;
 mod contents;
+mod conversion;
 mod created;
 mod creation;
 mod dangling;
@@ -24,6 +25,8 @@ mod indexing;
 mod left;
 mod leftovers;
 mod modules;
+mod patch;
+mod patch_check;
 mod plan;
 mod properties;
 mod references;
@@ -32,6 +35,8 @@ mod restart;
 mod roles;
 mod searchable;
 mod tenants;
+mod unnamed_vector;
+mod vectorizer;
 mod vectors;
 mod windows;
 
@@ -41,6 +46,7 @@ use std::sync::atomic::AtomicBool;
 use crate::commands::live::identity::Guard;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::session::Session;
+use crate::event::{Event, Plan};
 use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
@@ -55,6 +61,7 @@ pub(super) use conflicts::{
     refuse_conflict, refuse_conflicts, seen_path,
 };
 pub(super) use contents::{Content, ContentHasher};
+pub(super) use conversion::{HINT_FOR_TYPES, omitted};
 pub(super) use created::{Created, cancel_targets, has_only_active_tenants};
 pub(super) use creation::Made;
 pub(super) use dangling::{Dangling, dangling_note};
@@ -69,7 +76,7 @@ pub(super) use group::{
 pub(super) use indexing::Indexing;
 pub(super) use left::changes_since;
 pub(super) use leftovers::tidy;
-pub(super) use modules::check_modules;
+pub(super) use modules::{check_modules, other_modules, without_settings};
 pub(super) use plan::{ConflictCounts, describe_existence};
 pub(super) use properties::{Additions, check_merge};
 pub(super) use references::{BadReference, bad_reference};
@@ -77,7 +84,8 @@ pub(super) use restart::{make_room, restart_questions};
 pub(super) use roles::locked_out_roles;
 pub(super) use searchable::Writer;
 pub(super) use tenants::{Aliases, has_aliases};
-pub(super) use vectors::{NewModel, reads_references, spellings, undefined_vectors, vector_names};
+pub(super) use vectorizer::{inherit, reads_references};
+pub(super) use vectors::{Computing, NewModel, spellings, undefined_vectors, vector_names};
 
 /// How messages name the end that the data comes from.
 #[derive(Clone, Copy, Debug)]
@@ -126,11 +134,38 @@ impl Wording {
     }
 }
 
-/// Something that a job will do and that the user may not expect. It is a line of the plan and a warning.
+/// Something that a job will do and that the user may not expect. It is a line of the plan, and a warning or a note.
 #[derive(Clone, Debug)]
 pub(super) struct Caution {
     pub topic: &'static str,
     pub text: String,
+}
+
+impl Caution {
+    pub const CONVERTED: &'static str = "converted";
+    pub const DROPPED: &'static str = "dropped";
+    pub const COMPUTED: &'static str = "vectors to be computed";
+
+    /// True if the user has asked for it.
+    fn is_wanted(&self) -> bool {
+        [Caution::CONVERTED, Caution::DROPPED, Caution::COMPUTED].contains(&self.topic)
+    }
+
+    pub fn describe(&self, plan: &mut Plan) {
+        if self.is_wanted() {
+            plan.field(self.topic, &self.text);
+        } else {
+            plan.words(self.topic, &self.text);
+        }
+    }
+
+    pub fn tell(&self, session: &Session) {
+        if !self.is_wanted() {
+            session.warn(&self.text);
+        } else if !session.is_dry_run {
+            session.reporter.event(&Event::Note(&self.text));
+        }
+    }
 }
 
 /// What to accept if the collection exists, or if the server creates it with differences.

@@ -8,15 +8,16 @@ use crate::error::{Error, Kind, Result};
 use crate::model::Definition;
 use crate::weaviate::Client;
 
-/// Refuses a definition whose vectorizer modules are missing on the server.
+/// Refuses a definition whose modules are missing on the server.
 pub(in crate::commands) async fn check_modules(
     session: &Session,
     client: &Client,
     definition: &Definition,
     words: Wording,
 ) -> Result<()> {
-    let named = definition.vectorizers()?;
-    if named.is_empty() {
+    let (named, mut others) = (definition.vectorizers()?, other_modules(definition)?);
+    // Without a named vector or a vectorizer, the server looks at no module (1.39).
+    if named.is_empty() && (others.is_empty() || definition.vectors()?.named.is_empty()) {
         return Ok(());
     }
     let meta = session.at(client).meta();
@@ -25,8 +26,23 @@ pub(in crate::commands) async fn check_modules(
     };
     let lacks = |(_, module): &&(String, String)| !modules.contains_key(module);
     let lacking: Vec<&(String, String)> = named.iter().filter(lacks).collect();
-    if lacking.is_empty() {
+    others.retain(|module| !modules.contains_key(module));
+    if lacking.is_empty() && others.is_empty() {
         return Ok(());
+    }
+    if lacking.is_empty() {
+        let (address, name) = (client.address(), definition.name()?);
+        let message = format!(
+            "{address} does not have a module of `{name}`: `{}`",
+            others.join("`, `")
+        );
+        return Err(Error::new(Kind::Incompatible, message)
+            .with_kept("nothing was written")
+            .with_hint(format!(
+                "enable the module on the server, or {} without it: pass --schema-patch <FILE> with a file that holds {}",
+                words.verb,
+                without_settings(&others)
+            )));
     }
     let mut names: Vec<String> = lacking
         .iter()
@@ -49,7 +65,26 @@ pub(in crate::commands) async fn check_modules(
     )))
 }
 
-/// A merge patch that removes these modules from the definition.
+/// The modules that have settings in a definition and compute no vector of it, such as generative ones and rerankers.
+pub(in crate::commands) fn other_modules(definition: &Definition) -> Result<Vec<String>> {
+    let (class, vectorizers) = (definition.value()?, definition.vectors()?.vectorizers);
+    let names = class["moduleConfig"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|it| it.0);
+    Ok(names
+        .filter(|name| *name != "none" && !vectorizers.contains(name))
+        .cloned()
+        .collect())
+}
+
+/// A merge patch that removes the settings of these modules.
+pub(in crate::commands) fn without_settings(modules: &[String]) -> Value {
+    json!({"moduleConfig": Value::from_iter(modules.iter().map(|name| (name.clone(), Value::Null)))})
+}
+
+/// A merge patch that removes these vectorizers from the definition.
 pub(super) fn without_modules(lacking: &[(String, String)]) -> Value {
     let mut patch = json!({});
     for (vector, module) in lacking {

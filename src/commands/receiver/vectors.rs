@@ -4,15 +4,16 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
+use crate::commands::receiver::vectorizer::{Vectorizer, listed, reads_references};
 use crate::commands::receiver::{Caution, Rules};
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::model::Definition;
 
-/// All names under which an object may bring this vector of the target. The only vector may come with or without a name.
+/// All names under which an object may bring this vector of the target. The only vector, and `default`, may come
+/// with or without a name.
 pub(in crate::commands) fn spellings(target: &Definition, vector: &str) -> Result<Vec<String>> {
     let other = match vector {
+        "default" if !vector_names(target)?.contains(&String::new()) => Some(""),
         _ if vector_names(target)?.len() > 1 => None,
         "" => Some("default"),
         _ => Some(""),
@@ -50,11 +51,6 @@ pub(in crate::commands) fn undefined_vectors(
         }
     }
     Ok(undefined)
-}
-
-/// True for a module that computes a vector from the references of an object at every write. It calls no service.
-pub(in crate::commands) fn reads_references(module: &str) -> bool {
-    module.starts_with("ref2vec")
 }
 
 fn words(vector: &str) -> String {
@@ -103,7 +99,8 @@ pub(in crate::commands) struct NewModel {
 impl NewModel {
     pub const TOPIC: &'static str = "new model";
 
-    /// Compares the vectorizers of the source with those of the collection to merge into, or else the `wanted` ones.
+    /// Compares the vectorizers of the source with those of the collection to merge into, or else the `wanted` ones. The
+    /// properties of the `source` have their new names.
     pub fn all(
         source: &Definition,
         wanted: &Definition,
@@ -118,10 +115,14 @@ impl NewModel {
                 continue;
             };
             let change = match Vectorizer::of(source, &in_source)? {
-                Some(old) => match old.change_to(&new, there.is_some()) {
-                    None => continue,
-                    change => change,
-                },
+                Some(old) => {
+                    let inputs = inputs_of(&new, wanted, target)?;
+                    let change = old.change_to(&new, there.is_some());
+                    match change.or_else(|| old.change_of_inputs(&new, inputs)) {
+                        None => continue,
+                        change => change,
+                    }
+                }
                 None => None,
             };
             all.push(NewModel {
@@ -141,20 +142,21 @@ impl NewModel {
     }
 
     /// Says that `--revectorize` keeps a vector although its settings change, as with a mistyped `model`.
-    pub fn not_chosen(source: &Definition, wanted: &Definition) -> Result<Option<Caution>> {
-        for vector in vector_names(wanted)? {
-            if let Some(new) = Vectorizer::of(wanted, &vector)?
-                && let Some(old) = Vectorizer::of(source, &vector)?
-                && old.change_to(&new, false).is_none()
+    fn not_chosen(
+        source: &Definition,
+        wanted: &Definition,
+        changed: &[NewModel],
+    ) -> Result<Option<String>> {
+        for new in Vectorizer::all(wanted)? {
+            if changed.iter().all(|it| it.vector != new.vector)
+                && let Some(old) = Vectorizer::of(source, &new.vector)?
                 && let Some(settings) = new.settings.as_object()
                 && let Some((name, _)) = settings.iter().find(|it| old.settings[it.0] != *it.1)
             {
-                let text = format!(
-                    "the old {} are kept, because `{name}` does not choose a model; add --skip-vectors to compute all vectors again",
-                    words(&vector)
-                );
-                let topic = NewModel::TOPIC;
-                return Ok(Some(Caution { topic, text }));
+                let vectors = words(&new.vector);
+                return Ok(Some(format!(
+                    "the old {vectors} are kept, because `{name}` does not choose a model; {AGAIN}"
+                )));
             }
         }
         Ok(None)
@@ -176,54 +178,119 @@ impl NewModel {
     }
 }
 
-/// A module that computes a vector from the properties of an object.
-struct Vectorizer {
-    module: String,
-    settings: Value,
+const AGAIN: &str = "add --skip-vectors to compute all vectors again";
+
+/// The properties that a vectorizer of `target` gets from a job that writes those of `wanted`.
+fn inputs_of(
+    vectorizer: &Vectorizer,
+    wanted: &Definition,
+    target: &Definition,
+) -> Result<BTreeSet<String>> {
+    let names = |it: &Definition| {
+        Ok::<_, Error>(BTreeSet::from_iter(
+            it.properties()?.into_iter().map(|it| it.name),
+        ))
+    };
+    let mut inputs = &vectorizer.inputs() & &names(wanted)?;
+    // A merge adds the properties that the collection lacks.
+    if let Some(own) = Vectorizer::of(wanted, &vectorizer.vector)? {
+        inputs.extend(&own.inputs() - &names(target)?);
+    }
+    Ok(inputs)
 }
 
-impl Vectorizer {
-    fn of(definition: &Definition, vector: &str) -> Result<Option<Self>> {
-        let (mut all, value) = (definition.vectorizers()?.into_iter(), definition.value()?);
-        let found = all.find(|(name, module)| name == vector && !reads_references(module));
-        Ok(found.map(|(_, module)| Vectorizer {
-            settings: match vector {
-                "" => value["moduleConfig"][&module].clone(),
-                name => value["vectorConfig"][name]["vectorizer"][&module].clone(),
-            },
-            // Two names of one module.
-            module: module.replace("-palm", "-google"),
-        }))
+/// The vectors that the server of the target computes.
+pub(in crate::commands) struct Computing<'a> {
+    /// Its properties have their new names.
+    pub source: &'a Definition,
+    pub wanted: &'a Definition,
+    /// The collection to merge into.
+    pub there: Option<&'a Definition>,
+}
+
+impl Computing<'_> {
+    fn target(&self) -> &Definition {
+        self.there.unwrap_or(self.wanted)
     }
 
-    /// The first difference that gives other vectors. With `has_defaults`, a server has completed the `new` settings.
-    fn change_to(&self, new: &Vectorizer, has_defaults: bool) -> Option<String> {
-        if self.module != new.module {
-            return Some(format!("from `{}` to `{}`", self.module, new.module));
+    /// Says which vectors each module `computes`, and from what. `objects` says for how many objects, by the names that
+    /// the vector may have; `None` for none. Refuses to send a skipped property to another module.
+    pub fn words(
+        &self,
+        computes: &str,
+        objects: impl Fn(&[String]) -> Option<String>,
+    ) -> Result<Option<String>> {
+        let mut each = Vec::new();
+        for new in Vectorizer::all(self.target())? {
+            let Some(objects) = objects(&spellings(self.target(), &new.vector)?) else {
+                continue;
+            };
+            let inputs = inputs_of(&new, self.wanted, self.target())?;
+            self.check_skipped(&new, &inputs)?;
+            let (module, vectors) = (&new.module, words(&new.vector));
+            let mut said = format!("`{module}` {computes} the {vectors} of {objects}");
+            if !inputs.is_empty() {
+                said += &format!(" from {}", listed(&inputs));
+            }
+            each.push(said);
         }
-        let both = [self, new].map(|it| it.settings.as_object());
-        let mut settings = both.into_iter().flatten().flatten();
-        settings.find_map(|(name, _)| {
-            let (old, new) = (&self.settings[name], &new.settings[name]);
-            let differs = old != new && !(has_defaults && old.is_null());
-            (differs && shapes_vectors(name)).then(|| format!("`{name}` from {old} to {new}"))
-        })
+        Ok((!each.is_empty()).then(|| each.join("; ")))
     }
-}
 
-/// True for the settings that choose a model or its input, unlike an address or an account (modules of 1.39).
-fn shapes_vectors(setting: &str) -> bool {
-    const OTHERS: [&str; 7] = [
-        "deploymentId",
-        "dimensions",
-        "instruction",
-        "poolingStrategy",
-        "properties",
-        "taskType",
-        "weights",
-    ];
-    let is_model = setting.starts_with("model") || setting.ends_with("Model");
-    is_model && setting != "waitForModel"
-        || setting.ends_with("Fields")
-        || OTHERS.contains(&setting)
+    /// A new collection inherits what is skipped. One that exists has settings of its own.
+    fn check_skipped(&self, new: &Vectorizer, inputs: &BTreeSet<String>) -> Result<()> {
+        let old = Vectorizer::all(self.source)?;
+        if self.there.is_none() || old.is_empty() || old.iter().any(|it| it.has_module_of(new)) {
+            return Ok(());
+        }
+        // The patch may ask for it.
+        let own = Vectorizer::of(self.wanted, &new.vector)?.filter(|it| it.has_module_of(new));
+        let inputs = inputs - &own.map(|it| it.inputs()).unwrap_or_default();
+        let Some(name) = inputs
+            .iter()
+            .find(|name| old.iter().all(|it| it.skips(name)))
+        else {
+            return Ok(());
+        };
+        let (module, target) = (&new.module, self.target().name()?);
+        let message = format!(
+            "`{target}` would send `{name}` to `{module}`, although the vectorizer of the source skips it"
+        );
+        Err(Error::new(Kind::Incompatible, message)
+            .with_kept("nothing was written")
+            .with_hint(format!("leave `{name}` out with --property, or write to a new collection, which inherits the setting")))
+    }
+
+    /// What `--revectorize` does, or why it does less than the user may expect. `objects` is as in [`Computing::words`].
+    pub fn confirmed(
+        &self,
+        models: &[NewModel],
+        keeps_vectors: bool,
+        objects: impl Fn(&[String]) -> Option<String>,
+    ) -> Result<Vec<Caution>> {
+        let computed = self.words("computes", objects)?;
+        let mut idle = None;
+        if keeps_vectors {
+            idle = NewModel::not_chosen(self.source, self.wanted, models)?;
+        }
+        if Vectorizer::all(self.target())?.is_empty() {
+            let name = self.target().name()?;
+            idle = Some(format!(
+                "--revectorize computes nothing, because `{name}` has no vectorizer; name one with --schema-patch"
+            ));
+        } else if computed.is_none() && idle.is_none() && models.is_empty() && keeps_vectors {
+            idle = Some(format!(
+                "--revectorize replaces no vector, because neither a model nor its source properties change; {AGAIN}"
+            ));
+        }
+        let computed = computed.map(|text| Caution {
+            topic: Caution::COMPUTED,
+            text,
+        });
+        let idle = idle.map(|text| Caution {
+            topic: NewModel::TOPIC,
+            text,
+        });
+        Ok(computed.into_iter().chain(idle).collect())
+    }
 }

@@ -11,6 +11,7 @@ use crate::commands::receiver::Reshape;
 use crate::commands::session::subset::Subset;
 use crate::job::ConflictPolicy;
 use crate::model::CollectionName;
+use crate::pipe::TenantMove;
 
 /// The copy of one collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -48,9 +49,15 @@ pub struct CopyOptions {
     pub switch_alias: Option<String>,
     /// Set to block writes to the source while the last changes are copied.
     pub block_writes: Option<BlockWrites>,
-    /// The tenant that gets the objects of a source without tenants.
+    /// The tenant that gets the objects of a source without tenants, or those of its only selected tenant.
     #[serde(default)]
     pub tenant_for_all: Option<String>,
+    /// The tenant that is copied into another one, once the definition of the source is known.
+    #[serde(skip)]
+    pub(crate) moved: Option<TenantMove>,
+    /// True to add midnight and UTC to a text that becomes a date.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) coerce_dates: bool,
     /// Set to keep the target as a standby, with the most that one run may delete there.
     #[serde(default)]
     pub(crate) sync: Option<MaxDeletes>,
@@ -85,6 +92,8 @@ impl CopyOptions {
             switch_alias: None,
             block_writes: None,
             tenant_for_all: None,
+            moved: None,
+            coerce_dates: false,
             sync: None,
             adopts: false,
             is_matched: false,

@@ -1,7 +1,6 @@
 //! What a restore will do that the user may not expect: erase vectors, keep those of another model, write expired objects.
 
-use crate::commands::receiver::NewModel;
-use crate::commands::receiver::{Caution, Expiry};
+use crate::commands::receiver::{Caution, Computing, Expiry};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -18,17 +17,22 @@ impl ArchivePlan {
         let (precheck, there) = (self.precheck(session), rules.merged_into(&self.there));
         let target = there.unwrap_or(&self.fitted.definition);
         all.extend(rules.lost_centroids(target)?);
-        let computed = precheck.computed_again(there)?;
-        for model in precheck.new_models(there)? {
-            if !computed.contains(&model.vector) {
-                all.push(model.kept("--revectorize"));
-            }
+        let (computed, models) = (precheck.computed_again(there)?, precheck.new_models(there)?);
+        for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
+            all.push(model.kept("--revectorize"));
         }
-        if request.revectorize && request.moves_vectors(archive) {
-            all.extend(NewModel::not_chosen(
-                archive.last_definition(),
-                &self.fitted.definition,
-            )?);
+        // The job reports an archive that cannot be read, and continues with the others.
+        if request.revectorize
+            && let Ok(contents) = precheck.contents(there).await
+        {
+            let source = request.reshape.renamed(archive.last_definition())?;
+            let computing = Computing {
+                source: &source,
+                wanted: &self.fitted.definition,
+                there,
+            };
+            let objects = |names: &[String]| contents.to_be_computed(names, &computed);
+            all.extend(computing.confirmed(&models, request.moves_vectors(archive), objects)?);
         }
         if precheck.optional_vectors(there)?.is_empty() && !Expiry::is_by_property(target)? {
             return Ok(all);

@@ -77,6 +77,11 @@ async fn holds_nothing_of_others(
     let references = planned.fitted.definition.references()?.into_iter();
     let references = references.map(|property| property.name);
     selection.left_out_properties.extend(references);
+    if planned.archive.conversion().is_some() {
+        selection
+            .left_out_properties
+            .extend(planned.archive.last_definition().reference_names()?);
+    }
     let precheck = planned.precheck(session);
     selection.left_out.extend(precheck.computed_again(None)?);
     let part = RestoredPart {

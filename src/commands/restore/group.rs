@@ -6,6 +6,7 @@ use crate::archive::Archive;
 use crate::commands::receiver::bad_reference;
 use crate::commands::restore::request::{Part, identity};
 use crate::commands::restore::rollback::check_archive;
+use crate::commands::restore::tenant_move::moved;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -55,18 +56,27 @@ impl Group {
         let mut parts = Vec::new();
         for (request, (archive, name)) in requests.iter().zip(archives) {
             let mut definition = with_names(archive.last_definition(), &renames)?;
+            let archive = moved(request, archive)?;
             if request.reading.tenant_for_all.is_some() {
                 definition = with_tenants(definition)?;
             }
-            let mut wanted = request.reshape.apply(&definition, &name)?;
+            let mut wanted = request.reshape.apply(&definition, &name, &renames)?;
             if request.skip_references {
                 wanted.definition = without_references(&wanted.definition)?;
             }
             let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
-            if lacks_definition && request.reshape.schema.is_some() {
-                request.subset.check_properties(&wanted.definition)?;
+            if lacks_definition && let Some(schema) = &request.reshape.schema {
+                let is_renamed = !request.reshape.by_name().is_empty();
+                request.subset.check_properties(if is_renamed {
+                    schema
+                } else {
+                    &wanted.definition
+                })?;
             }
-            wanted.definition = request.subset.narrow(wanted.definition)?;
+            wanted.definition =
+                request
+                    .reshape
+                    .narrow(&request.subset, &definition, wanted.definition)?;
             parts.push(Part {
                 archive,
                 name,

@@ -25,6 +25,7 @@ mod rollback;
 mod searchable;
 mod second_pass;
 mod switch;
+mod tenant_move;
 mod verb;
 
 use std::sync::Arc;
@@ -199,10 +200,10 @@ impl ArchivePlan {
         for warning in omissions::partitions(self)
             .into_iter()
             .chain(omissions::erased(self))
-            .chain(self.cautions.iter().map(|it| it.text.clone()))
         {
             session.warn(&warning);
         }
+        self.cautions.iter().for_each(|it| it.tell(session));
         // A label may well be that of the target.
         if let Some(source) = self
             .other_source()
@@ -399,6 +400,7 @@ impl<'a> RestoreOperation<'a> {
         let (mut all, parts) = (Vec::new(), self.requests.iter().zip(&group.parts));
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
             let part = part.completed(request, &there)?;
+            let request = &request.for_shown_tenants(&part.archive);
             let mut fitted = to_server(&part.wanted.definition, &version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.

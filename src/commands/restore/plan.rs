@@ -91,7 +91,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         plan.words("erased", erased);
     }
     for caution in &planned.cautions {
-        plan.words(caution.topic, &caution.text);
+        caution.describe(&mut plan);
     }
     plan.field("protocol", lookup::protocol(&planned.client));
     plan
@@ -108,6 +108,9 @@ fn tenant_count(planned: &ArchivePlan) -> usize {
 /// The number of tenants that are created, and why others are not.
 fn tenants(request: &RestoreOptions, planned: &ArchivePlan) -> String {
     let archive = &planned.archive;
+    if let Some(moved) = archive.tenant_move().filter(|it| it.from.name().is_some()) {
+        return moved.words();
+    }
     let all = grouped(archive.tenants().len() as u64);
     let mut words = match &planned.selection.tenants {
         _ if archive.tenants().is_empty() => "none".to_owned(),

@@ -1,10 +1,12 @@
 //! What the user must confirm before a restore: a merge into a collection with data, vectors that the server would
 //! compute, archives that a loss has left empty, and objects without `properties`.
 
+use std::collections::BTreeSet;
+
 use crate::commands::earlier::Earlier;
 use crate::commands::inventory::{Shrinkage, minute, quoted};
 use crate::commands::live::lookup;
-use crate::commands::receiver::{NewModel, reads_references};
+use crate::commands::receiver::{Computing, NewModel, reads_references};
 use crate::commands::restore::plan::plan;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
@@ -117,29 +119,22 @@ async fn cost(
     let precheck = planned.precheck(session);
     let contents = precheck.contents(there).await;
     let contents = contents.map_err(|error| error.of_member(planned.member))?;
-    let lacking = |vector: &str| {
-        contents
-            .count
-            .saturating_sub(contents.lengths.with_vector(vector))
+    let source = request.reshape.renamed(planned.archive.last_definition())?;
+    let computing = Computing {
+        source: &source,
+        wanted: &planned.fitted.definition,
+        there,
     };
-    if modules.iter().all(|(vector, _)| lacking(vector) == 0) {
+    let cost = |outdated| {
+        computing.words("would compute", |names| {
+            contents.to_be_computed(names, &outdated)
+        })
+    };
+    if cost(BTreeSet::new())?.is_none() {
         return Ok(None);
     }
     // A yes counts as --revectorize, which also replaces the vectors of an old model.
-    let outdated = NewModel::outdated(&precheck.new_models(there)?);
-    let mut each = Vec::new();
-    for (vector, module) in modules {
-        let missing = if outdated.contains(&vector) {
-            contents.count
-        } else {
-            lacking(&vector)
-        };
-        if missing > 0 {
-            let objects = counted(missing, "object");
-            each.push(format!("`{module}` would compute the vectors of {objects}"));
-        }
-    }
-    Ok(Some(each.join(", ")))
+    cost(NewModel::outdated(&precheck.new_models(there)?))
 }
 
 /// The objects without `properties`, unless the user has said what their members are.

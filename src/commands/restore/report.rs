@@ -79,10 +79,33 @@ impl Member<'_> {
         if absent.count == 0 {
             return Ok(Verdict::Complete);
         }
-        let tenants = request
-            .tenants
-            .iter()
-            .map(|it| format!(" --tenant {}", quoted(it)));
+        let moved = self
+            .archive
+            .tenant_move()
+            .filter(|it| it.from != Tenant::NONE);
+        let mut flags = match moved {
+            Some(moved) => format!(" --tenant {}", moved.from),
+            None => String::from_iter(
+                request
+                    .tenants
+                    .iter()
+                    .map(|it| format!(" --tenant {}", quoted(it))),
+            ),
+        };
+        flags.extend(
+            request
+                .reading
+                .tenant_for_all
+                .iter()
+                .map(|it| format!(" --tenant-for-all {}", quoted(it))),
+        );
+        flags.extend(
+            request
+                .reshape
+                .patch
+                .iter()
+                .map(|_| " --schema-patch <FILE>"),
+        );
         let is_part = request.subset.selects_objects() || !request.subset.properties.is_empty();
         notes.push(format!(
             "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `elysiactl col restore {} --name {}{} --merge --on-conflict skip --url {}`{}",
@@ -90,7 +113,7 @@ impl Member<'_> {
             absent.first.join(", "),
             quoted(&request.archive.to_string_lossy()),
             self.target.name,
-            String::from_iter(tenants),
+            flags,
             self.target.client.address(),
             if is_part { " with the same selection" } else { "" }
         ));

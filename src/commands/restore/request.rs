@@ -9,7 +9,7 @@ use crate::commands::restore::precheck::tenants::foreign_tenants;
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobKind};
 use crate::journal::State;
-use crate::model::CollectionName;
+use crate::model::{CollectionName, Definition, set_member};
 use crate::weaviate::Collection;
 
 /// A setting of the job's identity: the hash of the definition, if it differs from the archived one.
@@ -36,10 +36,22 @@ impl Part {
     /// one.
     pub fn completed(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
         let mut part = self.clone();
-        let archived = self.archive.last_definition();
-        request
-            .reshape
-            .convert_indexes(archived, &mut part.wanted)?;
+        let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
+        reshape.complete(archived, &mut part.wanted)?;
+        let (wanted, coerce_dates) = (&part.wanted.definition, request.reading.coerce_dates);
+        if self.archive.is_ours() {
+            reshape.check_references(archived, wanted)?;
+        }
+        // The columns of another program's file are read by the definition that the user gives.
+        let source = match &reshape.schema {
+            Some(schema) if !self.archive.is_ours() => &with_properties_of(archived, schema)?,
+            _ => archived,
+        };
+        let conversion = reshape.conversion(source, wanted, coerce_dates)?;
+        part.wanted
+            .cautions
+            .extend(reshape.describe(source, conversion.as_deref())?);
+        part.archive = part.archive.converted(conversion);
         let Some(foreign) = self.archive.foreign() else {
             return Ok(part);
         };
@@ -55,13 +67,36 @@ impl Part {
                 .with_kept("nothing was written")
                 .with_hint("pass the definition with --schema <FILE>"));
         };
+        if request.reshape.patch.is_some() {
+            let message = format!(
+                "`{}` has no definition that --schema-patch could change",
+                request.archive.display()
+            );
+            return Err(Error::new(Kind::Usage, message)
+                .with_kept("nothing was written")
+                .with_hint("its values get the types of the collection; rename or drop columns with --column"));
+        }
         let mut told = request.told();
         told.reading.definitions = vec![definition.clone()];
         told.reading.collections = vec![self.archive.header().collection.clone()];
         part.archive = self.archive.defined_by(&told)?;
+        if let Some(moved) = self.archive.tenant_move() {
+            part.archive = part.archive.moved(moved.clone());
+        }
         part.wanted.definition = definition.clone();
         Ok(part)
     }
+}
+
+/// The definition with the properties of another one.
+fn with_properties_of(definition: &Definition, other: &Definition) -> Result<Definition> {
+    let mut class = definition.value()?;
+    set_member(
+        &mut class,
+        &["properties"],
+        other.value()?["properties"].clone(),
+    )?;
+    Definition::parse(class.to_string())
 }
 
 impl Everything {
@@ -107,6 +142,11 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     if request.skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
+    // Earlier releases restored the selected tenant of another program's file under its own name.
+    let moved = parts
+        .iter()
+        .find_map(|part| part.archive.tenant_move()?.from.name());
+    settings.extend(moved.map(|from| ("moved tenant".to_owned(), from.to_owned())));
     let yes = |name: &str| (name.to_owned(), "yes".to_owned());
     settings.extend(request.replace.then(|| yes("replace")));
     settings.extend(request.backup_to.as_ref().map(|_| yes("backup first")));

@@ -88,7 +88,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "FILE")]
     pub schema: Option<PathBuf>,
     /// Apply this JSON merge patch (RFC 7396) to the definition
-    #[arg(long, value_name = "FILE", conflicts_with = "merge")]
+    #[arg(long, value_name = "FILE")]
     pub schema_patch: Option<PathBuf>,
     /// Create the collection without vectorizer modules; vectors come from the archive alone
     #[arg(long, value_name = "none", conflicts_with_all = ["merge", "revectorize"], value_parser = ["none"])]

@@ -207,6 +207,21 @@ fn split_vectors(class: &mut Map<String, Value>) -> Option<Value> {
     }
     let whole = Value::Object(class.clone());
     class.remove("vectorConfig");
+    // The server refuses the settings of a property for a module that no vector has yet. The update brings them (1.39).
+    let named = whole["vectorConfig"].as_object().into_iter().flatten();
+    let modules = named
+        .filter_map(|(_, vector)| vector["vectorizer"].as_object())
+        .flat_map(Map::keys);
+    let later = Vec::from_iter(modules.filter(|module| whole["vectorizer"] != **module));
+    let properties = class.get_mut("properties").and_then(Value::as_array_mut);
+    for property in properties.into_iter().flatten() {
+        if let Some(settings) = property
+            .get_mut("moduleConfig")
+            .and_then(Value::as_object_mut)
+        {
+            settings.retain(|module, _| !later.contains(&module));
+        }
+    }
     Some(whole)
 }
 
@@ -430,6 +445,21 @@ mod tests {
             r#"{"class":"A","vectorIndexConfig":{"skip":true},"vectorConfig":{"a":{"vectorIndexType":"hnsw","vectorIndexConfig":{"skip":true}},"b":{"vectorIndexType":"flat","vectorIndexConfig":{"skip":true}},"c":{"vectorIndexConfig":{"skip":false}}}}"#,
         );
         assert_eq!(unindexed_vectors(&read).unwrap(), ["a", ""]);
+    }
+
+    #[test]
+    fn settings_of_properties_for_the_module_of_a_later_vector_come_with_the_update() {
+        let read = definition(
+            r#"{"class":"A","vectorizer":"one","vectorIndexType":"hnsw","vectorConfig":{"b":{"vectorizer":{"two":{}}}},
+            "properties":[{"name":"p","moduleConfig":{"one":{},"two":{"skip":true}}}]}"#,
+        );
+        let found = creatable(&read).unwrap();
+        let settings = |class: &Value| class["properties"][0]["moduleConfig"].to_string();
+        assert_eq!(settings(&found.create), r#"{"one":{}}"#);
+        assert_eq!(
+            settings(&found.then_update.unwrap()),
+            r#"{"one":{},"two":{"skip":true}}"#
+        );
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::sync::{Arc, MutexGuard};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
-use crate::pipe::{Budget, Page, Selection, Source};
+use crate::pipe::{Budget, Convert, Page, Selection, Source, TenantMove};
 use crate::sync::{Mutex, erased};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::http::client::Client;
@@ -39,8 +39,10 @@ pub struct CollectionSource {
     selection: Arc<Selection>,
     /// The selected parts of each object.
     parts: Arc<Selection>,
-    /// The tenant in which the objects of a collection without tenants appear.
-    tenant_for_all: Option<Tenant>,
+    /// Set if the objects of its only tenant appear in another one.
+    moved: Option<TenantMove>,
+    /// Applied to the selected objects.
+    conversion: Option<Arc<dyn Convert>>,
     /// The maximum page size of the server, as far as it is known.
     cap: AtomicU32,
     /// The same for objects that are read by their ids.
@@ -76,7 +78,8 @@ impl CollectionSource {
             total: 0,
             selection: Arc::default(),
             parts: Arc::default(),
-            tenant_for_all: None,
+            moved: None,
+            conversion: None,
             cap: AtomicU32::new(u32::MAX),
             most_ids: AtomicU32::new(u32::MAX),
             read_aheads: Mutex::default(),
@@ -110,33 +113,44 @@ impl CollectionSource {
         self
     }
 
-    /// Shows the objects of a collection without tenants in this tenant. Bounds and cursors still have none.
-    pub(crate) fn shown_in(self, tenant_for_all: Option<Tenant>) -> Self {
-        CollectionSource {
-            tenant_for_all,
-            ..self
-        }
+    /// Shows the objects of its only tenant in another one. Bounds and cursors keep the tenant that the server knows.
+    pub(crate) fn shown_in(self, moved: Option<TenantMove>) -> Self {
+        CollectionSource { moved, ..self }
     }
 
-    fn shown(&self, page: Page) -> Page {
-        match &self.tenant_for_all {
-            Some(tenant) => page.in_tenant(tenant),
+    /// Converts the selected objects.
+    pub(crate) fn converted(self, conversion: Option<Arc<impl Convert + 'static>>) -> Self {
+        let conversion = conversion.map(|it| it as Arc<dyn Convert>);
+        CollectionSource { conversion, ..self }
+    }
+
+    fn shown(&self, mut page: Page) -> Page {
+        if let Some(conversion) = &self.conversion {
+            page = conversion.clone().page(page);
+        }
+        match &self.moved {
+            Some(moved) => page.in_tenant(&moved.to),
             None => page,
         }
     }
 
     /// One of its pages with the keys that the server knows.
     pub(crate) fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
-        match self.tenant_for_all {
-            Some(_) => Cow::Owned(page.clone().in_tenant(&Tenant::NONE)),
+        match &self.moved {
+            Some(moved) => Cow::Owned(page.clone().in_tenant(&moved.from)),
             None => Cow::Borrowed(page),
         }
     }
 
+    /// The name by which the server knows the tenant of one of its objects.
+    pub(crate) fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
+        self.moved.as_ref().map_or(tenant, |moved| &moved.from)
+    }
+
     /// The keys by which the server knows these objects.
     fn stored_keys<'k>(&self, keys: &'k [Key]) -> Cow<'k, [Key]> {
-        match self.tenant_for_all {
-            Some(_) => keys.iter().map(|key| Key::of(key.id)).collect(),
+        match &self.moved {
+            Some(moved) => keys.iter().map(|key| key.in_tenant(&moved.from)).collect(),
             None => Cow::Borrowed(keys),
         }
     }

@@ -93,6 +93,19 @@ fn is_module_busy(reason: &str) -> bool {
     }
 }
 
+/// The error for a module that has no API key. No other object would get a vector either.
+fn refuse_missing_key(reason: &str) -> Option<Error> {
+    if !reason.contains("no api key found") {
+        return None;
+    }
+    let mut words = reason.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');
+    let header = words.find(|it| it.starts_with("X-")).unwrap_or("<NAME>");
+    let message = format!("the vectorizer of the target has no API key: {reason}");
+    Some(Error::new(Kind::Incompatible, message).with_hint(format!(
+        "write the key into a file, and run the command again with --resume --header {header}=@<FILE>; a copy that names its target by --target-url or a profile takes --target-header instead"
+    )))
+}
+
 /// The first HTTP status in a text such as `failed with status: 429`.
 fn status_in(text: &str) -> Option<u16> {
     text.match_indices("status").find_map(|(at, word)| {
@@ -196,6 +209,9 @@ pub(in crate::weaviate) fn is_passing(reason: &str) -> bool {
 
 /// A rejection, or a transient error if the reason may disappear.
 fn rejected(reason: String) -> Result<Outcome> {
+    if let Some(error) = refuse_missing_key(&reason) {
+        return Err(error);
+    }
     if is_module_busy(&reason) {
         return Ok(Outcome::Postponed(reason));
     }

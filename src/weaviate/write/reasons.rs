@@ -2,6 +2,8 @@
 
 use uuid::Uuid;
 
+use crate::pipe::CANNOT_BECOME;
+
 /// The cause of a rejection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Reason {
@@ -14,7 +16,11 @@ pub struct Reason {
 }
 
 /// Texts of the server (1.27 to 1.40) for objects that do not match the definition, with hints.
-const OF_DEFINITION: [(&str, &str); 6] = [
+const OF_DEFINITION: [(&str, &str); 7] = [
+    (
+        "failed with status: 401",
+        "the service of the vectorizer refuses its API key; pass the right one with --header <NAME>=@<FILE>, or with --target-header if a copy names its target by --target-url or a profile",
+    ),
     (
         "RFC3339",
         "write dates with time and zone, such as 2024-01-01T00:00:00Z, or change the property to text with --schema-patch",
@@ -39,6 +45,15 @@ const TYPES: &str = "give the property the type of its values with --schema-patc
 
 /// Determines the cause from the text for one object.
 pub fn reason_of(words: &str) -> Reason {
+    if let Some((what, _)) = words.split_once(": ")
+        && what.contains(CANNOT_BECOME)
+    {
+        return Reason {
+            words: what.to_owned(),
+            hint: None,
+            is_of_definition: false,
+        };
+    }
     let known = OF_DEFINITION.iter().find(|(part, _)| is_about(words, part));
     Reason {
         words: without_values(words),

@@ -216,6 +216,11 @@ impl Visit for RequestWriter<'_> {
         Ok(())
     }
 
+    fn misfit(&mut self, _: &str, _: &str, reason: &str) -> Result<()> {
+        self.refusal = Some(reason.to_owned());
+        Ok(())
+    }
+
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         if self.rules.1.need_vectors() {
             self.vectors.push(name.unwrap_or_default().to_owned());

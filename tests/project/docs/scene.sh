@@ -68,6 +68,14 @@ END
   elysiactl col restore notes.json --derive-ids
 }
 
+knowledge_bases() {
+  elysiactl col copy Article Vector_index_1_Node
+}
+
+shop_with_a_tenant() {
+  elysiactl col copy Article Shop --tenant-for-all north
+}
+
 # Puts a script in the place of a program.
 stand_in() {
   printf '#!/bin/sh\n%s\n' "$2" > "bin/$1"

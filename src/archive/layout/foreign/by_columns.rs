@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::values::{Line, MAX_COLUMNS, elements_of, members_of};
+use crate::format::values::json::{Line, MAX_COLUMNS, elements_of, members_of};
 
 /// The maximum size of the text, in bytes.
 pub(super) const LONGEST: u64 = 256 << 20;

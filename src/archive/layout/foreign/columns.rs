@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cells::Origin;
 use super::mapping::{Context, Mapping, OF_DUMPS, Target};
 use super::reading::Told;
-use super::values::{MAX_COLUMNS, beginning, is_uuid, some_of};
 use crate::error::{Error, Kind, Result};
+use crate::format::values::cells::Origin;
+use crate::format::values::json::{MAX_COLUMNS, beginning, is_uuid, some_of};
 use crate::model::stored_name;
 use crate::pipe::{decode_vector, dimensions};
 

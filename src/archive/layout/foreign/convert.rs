@@ -6,16 +6,16 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use super::cells::{Conversion, Origin, word_for_missing};
 use super::columns::Columns;
-use super::dates;
 use super::mapping::{Context, Mapping, Target};
-use super::values::{
+use crate::archive::wrong_class::class_of;
+use crate::error::{Error, Kind, Result};
+use crate::format::values::cells::{Origin, ValueConversion, word_for_missing};
+use crate::format::values::dates;
+use crate::format::values::json::{
     Line, MAX_COLUMNS, Member, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
     number, replace_bare_numbers, too_many_columns, vector_refusal,
 };
-use crate::archive::wrong_class::class_of;
-use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, DataType, ObjectId};
 
 /// The maximum length of the name of a column, in bytes.
@@ -65,7 +65,7 @@ impl Row {
         let word = match self.origin {
             Origin::Text(_) => "line",
             Origin::Parquet | Origin::Server => "row",
-            Origin::Json => "object",
+            Origin::Json | Origin::Property => "object",
         };
         match self.file.as_str() {
             "" => format!("{word} {}", self.number),
@@ -379,7 +379,7 @@ impl Converter {
         &self,
         row: &Row,
         id: Option<&str>,
-        conversion: Conversion,
+        conversion: ValueConversion,
     ) -> (ObjectId, Option<String>) {
         let derives = self.mapping.told.reading.derive_ids;
         let id = id.filter(|id| !matches!(*id, "null" | "\"\""));
@@ -411,7 +411,7 @@ impl Converter {
     }
 
     /// What a server wrote for its own definition is judged by the server.
-    fn is_trusted(&self, row: &Row, conversion: Conversion) -> bool {
+    fn is_trusted(&self, row: &Row, conversion: ValueConversion) -> bool {
         row.origin == Origin::Server
             || row.origin == Origin::Json
                 && conversion.is_of_server
@@ -423,7 +423,7 @@ impl Converter {
         &self,
         row: &Row,
         parts: &Parts<'_>,
-        conversion: Conversion,
+        conversion: ValueConversion,
     ) -> Result<String, String> {
         let is_trusted = self.is_trusted(row, conversion);
         let (mut all, mut names) = (Line::default(), BTreeSet::new());
@@ -461,7 +461,7 @@ impl Converter {
         &self,
         row: &Row,
         parts: &Parts<'_>,
-        conversion: Conversion,
+        conversion: ValueConversion,
         line: &mut Line,
     ) -> Result<Option<String>> {
         let mut given: Vec<Member<'_>> = parts.vectors.clone();

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::cells::has_words_for_missing;
 use super::columns::{Advice, Columns};
 use super::convert::{Converter, Row};
 use super::mapping::Mapping;
-use super::values::{MAX_COLUMNS, beginning};
 use crate::archive::wrong_class::Classes;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::format::Lines;
+use crate::format::values::cells::has_words_for_missing;
+use crate::format::values::json::{MAX_COLUMNS, beginning};
 
 /// Names of members beyond this number are not kept.
 const MAX_NAMES: usize = 100;

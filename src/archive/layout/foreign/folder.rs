@@ -3,9 +3,9 @@
 use super::export::METADATA;
 use super::files::{TABLES, is_server_backup, server_backup};
 use super::table::extension;
-use super::values::some_of;
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
+use crate::format::values::json::some_of;
 
 /// A link to a folder may lead in a circle.
 const MAX_DEPTH: usize = 4;

@@ -14,11 +14,12 @@ use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::KeyValue;
 use serde_json::value::RawValue;
 
-use super::cells::{Conversion, Origin};
-use super::values::quoted;
-use super::{ColumnOptions, EXPORT_METADATA, Reading, Told, VectorType, dates};
+use super::{ColumnOptions, EXPORT_METADATA, Reading, Told};
 use crate::archive::tests::fuzz::{holding, read_whole};
 use crate::format::parquet::{ColumnNames, ForeignReader};
+use crate::format::values::cells::{Origin, ValueConversion};
+use crate::format::values::json::quoted;
+use crate::format::values::{cells::VectorType, dates};
 use crate::fuzz::{fuzz, of_text};
 use crate::model::Definition;
 
@@ -211,7 +212,7 @@ fn converter() -> impl FnMut(&str) -> bool {
         let typed = json.map(|json| (Origin::Parquet, json.get()));
         let mut results = Vec::new();
         for (origin, json) in typed.into_iter().chain([(Origin::Text(b';'), &*cell)]) {
-            let conversion = Conversion {
+            let conversion = ValueConversion {
                 origin,
                 coerce_dates: true,
                 vector_type: Some(VectorType::F16),

@@ -6,10 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cells::{Conversion, Origin};
+use serde_json::{Value, json};
+
 use super::reading::Told;
-use super::values::{Member, is_client_metadata, plain_text};
 use crate::error::Result;
+use crate::format::values::cells::{Origin, ValueConversion};
+use crate::format::values::json::{Member, is_client_metadata, plain_text};
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
 
 /// What a dump of another database says of an object beside its data.
@@ -70,6 +72,39 @@ pub(super) struct Mapping {
     collections: BTreeSet<CollectionName>,
 }
 
+/// The properties that columns fill: each with its type after the patch, and with its name before it.
+fn declared(definition: Option<&Definition>, patched: Option<&Value>) -> Result<Vec<PropertyType>> {
+    let listed = |list: &Value| {
+        Definition::parse(json!({"class": "A", "properties": list}).to_string())?.properties()
+    };
+    let mut all = definition.map_or(Ok(Vec::new()), Definition::properties)?;
+    let by_name = match patched {
+        Some(Value::Object(by_name)) => by_name,
+        Some(list) => return listed(list),
+        None => return Ok(all),
+    };
+    for (name, change) in by_name {
+        let (types, nested) = (&change["dataType"], &change["nestedProperties"]);
+        let changed = json!([{"name": name, "dataType": types, "nestedProperties": nested}]);
+        let Some(mut changed) = listed(&changed)?.pop() else {
+            continue;
+        };
+        match all
+            .iter_mut()
+            .find(|it| stored_name(&it.name) == stored_name(name))
+        {
+            Some(known) => {
+                if !nested.is_array() {
+                    changed.nested = std::mem::take(&mut known.nested);
+                }
+                *known = changed;
+            }
+            None => all.push(changed),
+        }
+    }
+    Ok(all)
+}
+
 impl Mapping {
     /// For objects of the collection with the definition `own`, if that is known yet.
     pub fn new(told: &Told, own: Option<&Definition>) -> Result<Self> {
@@ -86,18 +121,7 @@ impl Mapping {
             }
         }
         given.map(Definition::check_type_lists).transpose()?;
-        let patched = told.patched.as_ref().map(|properties| {
-            Definition::parse(
-                serde_json::json!({"class": "A", "properties": properties}).to_string(),
-            )
-        });
-        let patched = patched.transpose()?;
-        let declared = patched
-            .as_ref()
-            .or(given)
-            .or(own)
-            .map(Definition::properties);
-        let declared = declared.transpose()?.into_iter().flatten();
+        let declared = declared(given.or(own), told.patched.as_ref())?.into_iter();
         let properties: BTreeMap<_, _> = declared.map(|it| (stored_name(&it.name), it)).collect();
         let vectors = own.or(given).map(Definition::vectors).transpose()?;
         Ok(Mapping {
@@ -169,8 +193,8 @@ impl Mapping {
         }
     }
 
-    pub fn conversion(&self, context: Context) -> Conversion {
-        Conversion {
+    pub fn conversion(&self, context: Context) -> ValueConversion {
+        ValueConversion {
             origin: context.origin,
             coerce_dates: self.told.reading.coerce_dates,
             vector_type: self.told.columns.vector_type,

@@ -6,11 +6,9 @@
 //! our layout was edited or damaged, and is refused.
 
 mod by_columns;
-mod cells;
 mod choice;
 mod columns;
 mod convert;
-mod dates;
 mod export;
 mod files;
 mod findings;
@@ -18,15 +16,12 @@ mod folder;
 #[cfg(test)]
 mod fuzz_tests;
 mod hash;
-mod lists;
 mod mapping;
-mod numbers;
 mod outline;
 mod reading;
 mod source;
 mod table;
 mod text;
-mod values;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,7 +39,7 @@ pub(in crate::archive) use folder::is_data_set;
 use mapping::Mapping;
 use outline::{Outline, Place};
 pub use reading::Reading;
-pub(crate) use reading::{ColumnOptions, Told, VectorType};
+pub(crate) use reading::{ColumnOptions, Told};
 use source::{Rows, Sort, Source};
 use text::{Text, next_object};
 
@@ -55,6 +50,7 @@ use crate::archive::trailer::{TenantState, broken_seal};
 use crate::archive::wrong_class::WrongClass;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::format::values::json::some_of;
 use crate::format::{Codec, Lines};
 use crate::model::CollectionName;
 use crate::pipe::{Budget, Buffers, Reject};
@@ -214,7 +210,7 @@ impl Survey {
                     .iter()
                     .filter(|it| !passed_over.contains(it))
                     .collect();
-                let others = values::some_of(others.into_iter());
+                let others = some_of(others.into_iter());
                 foreign
                     .notes
                     .push(format!("files that are not tables are left out: {others}"));
@@ -231,7 +227,7 @@ impl Survey {
             .filter_map(|it| it.name().rsplit_once('/'));
         let folders = BTreeSet::from_iter(paths.map(|(folder, _)| folder.to_owned()));
         if folders.len() > 1 {
-            let folders = values::some_of(folders.iter());
+            let folders = some_of(folders.iter());
             foreign.notes.push(format!(
                 "the tables of these folders are read as one: {folders}"
             ));
@@ -240,7 +236,7 @@ impl Survey {
         if !passed_over.is_empty() {
             doubts.push(format!(
                 "not restored: the rows of {}; a table in a folder is not hidden, and its name ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by itself with --merge",
-                values::some_of(passed_over.iter())
+                some_of(passed_over.iter())
             ));
         }
         if findings.objects > 0 {

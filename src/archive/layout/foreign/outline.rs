@@ -10,9 +10,9 @@ use super::convert::{Converter, Row};
 use super::findings::Findings;
 use super::source::Source;
 use super::text::{Shape, Text, member_name, next_object, not_json};
-use super::values::{beginning, members_of};
 use crate::error::{Error, Kind, Result};
 use crate::format::Scanner;
+use crate::format::values::json::{beginning, members_of};
 
 /// Lists are looked for below this number of names.
 const MAX_DEPTH: usize = 4;

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::format::values::cells::VectorType;
 use crate::model::{CollectionName, Definition};
 
-/// How to read a file that another program wrote. Archives of ours ignore everything but `tenant_for_all`.
+/// How to read a file that another program wrote. Archives of ours ignore everything but `tenant_for_all` and
+/// `coerce_dates`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reading {
@@ -49,17 +51,6 @@ impl Reading {
     }
 }
 
-/// The type of the numbers in a vector that is stored as bytes, little-endian.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum VectorType {
-    F16,
-    Bf16,
-    F32,
-    F64,
-    I8,
-}
-
 /// What the user says about columns, beside a [`Reading`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -89,7 +80,7 @@ pub(crate) struct Told {
     pub columns: ColumnOptions,
     /// The properties that are restored; empty means all.
     pub selected: Vec<String>,
-    /// The list of properties with which a patch replaces that of the definition.
+    /// The `properties` of a patch: a list that replaces that of the definition, or changes by name.
     pub patched: Option<serde_json::Value>,
 }
 

@@ -5,7 +5,6 @@ use std::io::{BufReader, Read};
 use std::sync::Arc;
 
 use super::by_columns::{self, ByColumns};
-use super::cells::Origin;
 use super::convert::Row;
 use super::export::Export;
 use super::files::{File, Files, Syntax};
@@ -13,10 +12,11 @@ use super::folder::tables_in;
 use super::reading::Told;
 use super::table::{self, Table};
 use super::text::{Shape, Text, next_object};
-use super::values::{MAX_COLUMNS, too_many_columns};
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::ForeignReader;
+use crate::format::values::cells::Origin;
+use crate::format::values::json::{MAX_COLUMNS, too_many_columns};
 use crate::format::{Codec, Decoder, Scanner};
 use crate::storage::Stream;
 

@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
 
-use super::cells::Origin;
 use super::convert::Row;
 use super::reading::{Reading, Told};
-use super::values::{MAX_COLUMNS, beginning, quoted, too_many_columns};
 use crate::error::{Error, Kind, Result};
 use crate::format::unreadable_text;
+use crate::format::values::cells::Origin;
+use crate::format::values::json::{MAX_COLUMNS, beginning, quoted, too_many_columns};
 
 /// The maximum size of a row with the empty rows before it, in bytes.
 const MAX_ROW: usize = 128 << 20;

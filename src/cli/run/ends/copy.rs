@@ -29,6 +29,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     let source = servers.connect(&one, None, purpose)?;
     let (source_text, target_text) = (one.to_string(), two.to_string());
     let second = Second {
+        headers: &args.target_headers,
         typed: &target_text,
         first: one.profile().map(|profile| (profile, source_text.as_str())),
     };
@@ -81,6 +82,7 @@ fn options(args: &CopyArgs, names: Names, reshape: Reshape) -> CopyOptions {
             stays: args.changes.leave_blocked,
             drain: args.changes.drain,
         }),
+        coerce_dates: args.coerce_dates,
         tenant_for_all: args.tenant_for_all.clone(),
         sync: args
             .changes

@@ -135,6 +135,7 @@ async fn request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
             &servers,
             &two,
             Some(Second {
+                headers: &[],
                 typed: &args.two,
                 first,
             }),

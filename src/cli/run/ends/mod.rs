@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use super::Run;
 use super::connect::{self, Connected, Named};
 use crate::cli::config::Purpose;
+use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
@@ -75,6 +76,8 @@ pub(super) struct Second<'a> {
     pub typed: &'a str,
     /// The profile of the first end, and that end as typed.
     pub first: Option<(&'a str, &'a str)>,
+    /// The values of `--target-header`.
+    pub headers: &'a [HeaderArg],
 }
 
 /// The server of an end: that of its profile; else `--target-url` for the second end; else the flags, the environment
@@ -122,6 +125,7 @@ impl Servers<'_> {
                 true => self.target,
                 false => &no_flags,
             },
+            headers: second.as_ref().map_or(&[][..], |it| it.headers),
             purpose,
         };
         if let (Some(profile), Some(_)) = (named.profile, &named.target.target_url) {
@@ -136,6 +140,7 @@ impl Servers<'_> {
         if let Some(Second {
             typed,
             first: Some((profile, first)),
+            ..
         }) = &second
             && connected.is_default
         {

@@ -13,7 +13,9 @@ use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::model::{CollectionName, Key, Renames, Tenant, Times};
+use crate::format::Conversion;
+use crate::model::{CollectionName, Key, Renames, Times};
+use crate::pipe::TenantMove;
 use crate::weaviate::Client;
 use crate::weaviate::with_names;
 
@@ -27,8 +29,9 @@ pub(crate) struct CopiedPart<'a> {
     pub selection: Selection,
     /// The new name of the collection.
     pub renames: Renames,
-    /// The tenant that has got the objects of a source without tenants.
-    pub tenant_for_all: Option<Tenant>,
+    /// Set if one tenant was copied into another one.
+    pub moved: Option<TenantMove>,
+    pub conversion: Option<Arc<Conversion>>,
     /// The objects that the server rejected.
     pub rejected: BTreeSet<Key>,
     /// True if the target may hold other objects, too.
@@ -60,9 +63,13 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         None => two.allow_activation(part.to_activate),
     }
     two.select(&part.selection);
-    if let Some(tenant) = part.tenant_for_all {
-        part.selection.tenants = Some([Tenant::NONE, tenant.clone()].into());
-        two.show_in(tenant);
+    if let Some(moved) = part.moved {
+        part.selection.tenants = Some([moved.to.clone()].into());
+        two.show_in(moved);
+    }
+    if let Some(conversion) = part.conversion {
+        two.convert(conversion);
+        one.expect_converted();
     }
     // The objects are compared as the target has stored them.
     two.definition = with_names(&one.definition, &part.renames.reversed())?;

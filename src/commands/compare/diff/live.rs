@@ -186,6 +186,9 @@ async fn compare_restored(
     if let Some(to_activate) = to_activate {
         two.allow_activation(to_activate);
     }
+    if one.archive().and_then(Archive::conversion).is_some() {
+        two.expect_converted();
+    }
     let wanted = Wanted {
         limit: NAMED,
         skip_inactive: true,

@@ -159,7 +159,8 @@ impl<'a> CatchUp<'a> {
 
     /// True if the last pass compared the tenant of this object.
     fn compares(&self, key: &Key) -> bool {
-        self.compared == [Tenant::NONE] || self.compared.binary_search(&key.tenant).is_ok()
+        let tenant = self.member.request.tenant_in_source(&key.tenant);
+        self.compared.binary_search(tenant).is_ok()
     }
 
     /// True if a tenant that the last pass compared is gone or inactive.
@@ -299,7 +300,7 @@ impl<'a> CatchUp<'a> {
             .live
             .source(Fields::Keys, self.compared.clone())
             .only(self.member.selection.clone())
-            .shown_in(self.member.request.added_tenant());
+            .shown_in(self.member.request.moved.clone());
         let Part { after, until } = part;
         let recorded =
             |key: &Key| key.in_tenant(&self.member.request.tenant_in_target(&key.tenant));

@@ -6,8 +6,9 @@ use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::expiry::alive;
-use crate::commands::receiver::{Expiry, NewModel, undefined_vectors};
+use crate::commands::receiver::{Computing, Expiry, NewModel, undefined_vectors, vector_names};
 use crate::commands::session::Session;
+use crate::count::counted;
 use crate::error::Result;
 
 impl CollectionPlan {
@@ -15,9 +16,12 @@ impl CollectionPlan {
     /// job that continues leaves out the `recorded` ones, so that a collection never gets vectors of two models.
     pub fn choose_vectors(&mut self, recorded: Option<BTreeSet<String>>) -> Result<()> {
         if self.request.skip_vectors {
-            return Ok(());
+            return self.describe_computed(&[]);
         }
-        let (source, rules) = (&self.ends.found.definition, self.request.rules());
+        let (source, rules) = (
+            &self.request.reshape.renamed(&self.ends.found.definition)?,
+            self.request.rules(),
+        );
         let there = rules.merged_into(&self.there);
         let target = there.unwrap_or(&self.fitted.definition);
         self.cautions.extend(rules.lost_centroids(target)?);
@@ -35,18 +39,54 @@ impl CollectionPlan {
         };
         if computes {
             left_out.extend(NewModel::outdated(&models));
-            self.cautions
-                .extend(NewModel::not_chosen(source, &self.fitted.definition)?);
         }
         self.selection.left_out = recorded.unwrap_or(left_out);
-        for model in models {
+        for model in &models {
             if self.selection.left_out.contains(&model.vector) {
                 self.request.revectorize = true;
             } else {
                 self.cautions.push(model.kept(flags));
             }
         }
+        self.describe_computed(&models)
+    }
+
+    /// Says what `--revectorize` does. Only the first sync of a standby says it.
+    fn describe_computed(&mut self, models: &[NewModel]) -> Result<()> {
+        if self.request.revectorize && !self.is_standby {
+            let keeps_vectors = !self.request.skip_vectors;
+            let said =
+                self.computing(|it, objects| it.confirmed(models, keeps_vectors, objects))?;
+            self.cautions.extend(said);
+        }
         Ok(())
+    }
+
+    /// Calls `ask` with the vectors that the target computes for every object: those that are left out, and those that
+    /// the source lacks.
+    pub fn computing<T>(
+        &self,
+        ask: impl FnOnce(&Computing<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,
+    ) -> Result<T> {
+        let (request, seen) = (&self.request, &self.seen);
+        let source = request.reshape.renamed(&self.ends.found.definition)?;
+        let (known, mut objects) = (vector_names(&source)?, counted(seen.count, "object"));
+        if !seen.to_activate.is_empty() {
+            objects = format!("at least {objects}");
+        } else if request.subset.selects_objects() {
+            objects = format!("at most {objects}");
+        }
+        let is_kept = |name: &String| {
+            !request.skip_vectors && known.contains(name) && !self.selection.left_out.contains(name)
+        };
+        let computing = Computing {
+            source: &source,
+            wanted: &self.fitted.definition,
+            there: request.rules().merged_into(&self.there),
+        };
+        ask(&computing, &|names| {
+            (!names.iter().any(is_kept)).then(|| objects.clone())
+        })
     }
 
     /// Counts the objects of active tenants that are alive in the source and have expired by the rule of the target.
@@ -54,6 +94,7 @@ impl CollectionPlan {
         let (source, rules) = (&self.ends.found.definition, self.request.rules());
         let there = rules.merged_into(&self.there);
         let target = there.unwrap_or(&self.fitted.definition);
+        let target = &self.request.reshape.with_old_names(source, target)?;
         let is_same = source.value()?["objectTtlConfig"] == target.value()?["objectTtlConfig"];
         if is_same || self.is_standby {
             return Ok(());

@@ -67,7 +67,7 @@ pub(in crate::commands::copy) fn plan_with(
         plan.field("time to live", "expired objects are left out");
     }
     for caution in &planned.cautions {
-        plan.words(caution.topic, &caution.text);
+        caution.describe(&mut plan);
     }
     match request.sync {
         Some(limit) => plan
@@ -92,8 +92,12 @@ pub(in crate::commands::copy) fn plan_with(
 fn describe_tenants(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     let seen = &planned.seen;
-    if let Some(name) = &request.tenant_for_all {
-        plan.typed("tenants", format!("`{name}` gets all objects"), 1);
+    if let Some(moved) = &request.moved {
+        plan.typed(
+            "tenants",
+            moved.words(),
+            u64::from(moved.to.name().is_some()),
+        );
         return;
     }
     if seen.tenants.is_empty() {

@@ -5,9 +5,8 @@ use crate::commands::copy::plan::plan;
 use crate::commands::earlier::Earlier;
 use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
-use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::weaviate::{Collection, reports_refused_batches};
+use crate::weaviate::reports_refused_batches;
 
 /// The questions before a copy: a merge into a collection with data, an alias that leads to a third collection, writes
 /// that an old server would lose, and vectors that the target's server would compute. Empty if there is nothing to ask,
@@ -60,26 +59,12 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
     Ok(questions)
 }
 
-/// The vectors that the target's server would compute because they are left out.
+/// The vectors that the target's server would compute for every object, unless the user has confirmed that.
 fn cost(planned: &CollectionPlan) -> Result<Option<String>> {
-    let request = &planned.request;
-    // The server uses the modules of the target collection, whatever the source says.
-    let written = match &planned.there {
-        Collection::Found(there) if request.merge => there,
-        _ => &planned.fitted.definition,
-    };
-    let modules = written.vectorizers()?;
-    if !request.skip_vectors || request.revectorize || modules.is_empty() {
+    if planned.request.revectorize || planned.is_standby && !planned.request.skip_vectors {
         return Ok(None);
     }
-    let objects = match planned.seen.to_activate.is_empty() {
-        true => counted(planned.seen.count, "object"),
-        false => format!("at least {}", counted(planned.seen.count, "object")),
-    };
-    let each = modules
-        .iter()
-        .map(|(_, module)| format!("`{module}` would compute the vectors of {objects}"));
-    Ok(Some(each.collect::<Vec<_>>().join(", ")))
+    planned.computing(|it, objects| it.words("would compute", objects))
 }
 
 /// Refuses a copy without vectors into a collection with a vectorizer, unless the user has confirmed the cost.

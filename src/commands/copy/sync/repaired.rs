@@ -45,8 +45,7 @@ impl<'a> RepairedStandby<'a> {
     pub async fn intend(&self, keys: &[Key]) -> Result<()> {
         let about = &self.record.about;
         let (name, shape) = (self.definition.name()?, Shape::of(&self.definition)?);
-        let hasher =
-            ContentHasher::without(shape.clone(), about.source_definition.reference_names()?);
+        let hasher = ContentHasher::without(shape.clone(), self.definition.reference_names()?);
         let live = Handle::new(self.session, &self.client, &name, &self.definition);
         let end = End::new(live, &[], about.has_vectors(), shape);
         let mut intents = Vec::new();

@@ -338,7 +338,7 @@ impl<'a> Standby<'a> {
     }
 
     fn hasher(&self, end: &End) -> Result<ContentHasher> {
-        let names = self.now.source.reference_names()?;
+        let names = self.request.reshape.reference_names(&self.now.source)?;
         let hasher = if self.request.skip_references {
             ContentHasher::without(end.shape.clone(), names)
         } else {

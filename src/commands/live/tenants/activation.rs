@@ -52,11 +52,20 @@ pub(crate) trait OfCollection: Source {
     fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         Cow::Borrowed(page)
     }
+
+    /// The name by which the server knows the tenant of one of its objects.
+    fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
+        tenant
+    }
 }
 
 impl OfCollection for CollectionSource {
     fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         CollectionSource::as_stored(self, page)
+    }
+
+    fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
+        CollectionSource::stored_tenant(self, tenant)
     }
 }
 
@@ -182,7 +191,7 @@ impl<S: OfCollection> ActivatingSource<S> {
     }
 
     fn add(&self, tenant: &Tenant, count: u64) {
-        let mut numbers = self.numbers.lock();
+        let (tenant, mut numbers) = (self.source.stored_tenant(tenant), self.numbers.lock());
         *numbers.read.entry(tenant.clone()).or_default() += count;
         numbers.total += count;
     }
@@ -351,7 +360,7 @@ impl<S: OfCollection> ActivatingSource<S> {
             let in_last: u64 = last
                 .into_iter()
                 .flat_map(sizes)
-                .filter(|it| it.0 == tenant)
+                .filter(|it| self.source.stored_tenant(it.0) == tenant)
                 .map(|it| it.1)
                 .sum();
             self.numbers.lock().counted.insert(tenant.clone(), count);
@@ -459,10 +468,15 @@ impl<S: OfCollection> ActivatingSource<S> {
     async fn read_again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
         let keys = Vec::from_iter(
             keys.iter()
-                .filter(|it| !self.presence.is_deleted(&it.tenant))
+                .filter(|it| {
+                    !self
+                        .presence
+                        .is_deleted(self.source.stored_tenant(&it.tenant))
+                })
                 .cloned(),
         );
-        let mut inactive = BTreeSet::from_iter(runs(&keys).map(|it| it.0.clone()));
+        let mut inactive =
+            BTreeSet::from_iter(runs(&keys).map(|it| self.source.stored_tenant(it.0).clone()));
         inactive.retain(|it| self.is_inactive(it));
         let inactive = Vec::from_iter(inactive);
         self.keep_open(lane, |open| open == inactive, || inactive.clone())

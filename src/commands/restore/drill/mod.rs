@@ -24,7 +24,7 @@ use crate::commands::listing::keys::Keys;
 use crate::commands::live::identity::{Marks, Same, Witness, ask, check_address};
 use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, Step};
-use crate::commands::receiver::{Reshape, subject_of};
+use crate::commands::receiver::{Reshape, other_modules, subject_of, without_settings};
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
 use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_continue};
 use crate::commands::session::server::Server;
@@ -93,7 +93,15 @@ fn restore_options(
 ) -> Result<RestoreOptions> {
     let archive = Archive::open_by(path, &session.context().policy)?;
     let (definition, settings) = (archive.last_definition(), &options.settings);
-    let without_ttl = json!({"objectTtlConfig": null});
+    let mut patch = definition
+        .has_ttl()?
+        .then(|| json!({"objectTtlConfig": null}));
+    // Only with named vectors does the server ask for the modules, which a drill never calls.
+    let modules = other_modules(definition)?;
+    if !modules.is_empty() && !definition.vectors()?.named.is_empty() {
+        patch.get_or_insert_with(|| json!({}))["moduleConfig"] =
+            without_settings(&modules)["moduleConfig"].take();
+    }
     let destination = lookup::absolute(&options.destination)?;
     Ok(RestoreOptions {
         name: Some(scratch::name(&destination, &archive.header().collection)?),
@@ -102,7 +110,7 @@ fn restore_options(
         force_schema: settings.force_schema,
         reshape: Reshape {
             without_vectorizers: !definition.vectorizers()?.is_empty(),
-            patch: definition.has_ttl()?.then_some(without_ttl),
+            patch,
             replication_factor: settings.replication_factor,
             ..Reshape::default()
         },

@@ -12,6 +12,7 @@ use crate::commands::restore::precheck::affected::Affected;
 use crate::commands::restore::precheck::dimensions::Lengths;
 use crate::commands::restore::precheck::duplicates::{Repeated, Repeats};
 use crate::commands::restore::precheck::values::{fits_text, undeclared};
+use crate::count::counted;
 use crate::error::Result;
 use crate::job::Lane;
 use crate::journal::StateDir;
@@ -40,6 +41,10 @@ pub(in crate::commands::restore) struct Contents {
     pub undeclared_nulls: BTreeSet<String>,
     /// Objects with values of the wrong type, by property name and type.
     pub unfit_values: BTreeMap<String, Affected>,
+    /// Objects with values that cannot get their new type, by property name and type, with the first reason.
+    pub misfits: BTreeMap<String, (Affected, String)>,
+    /// The number of objects with such a value.
+    pub misfit_objects: u64,
     /// Ids that occur more than once in a document of another program, by tenant.
     pub repeated: BTreeMap<Tenant, Repeated>,
     /// The number of objects that have expired by the time to live of the target.
@@ -47,6 +52,14 @@ pub(in crate::commands::restore) struct Contents {
 }
 
 impl Contents {
+    /// The number of objects, as text, for which the server computes the vector with these names; `None` for none.
+    pub fn to_be_computed(&self, names: &[String], outdated: &BTreeSet<String>) -> Option<String> {
+        let kept = names.iter().filter(|name| !outdated.contains(*name));
+        let kept = kept.map(|name| self.lengths.with_vector(name)).sum();
+        let count = self.count.saturating_sub(kept);
+        (count > 0).then(|| counted(count, "object"))
+    }
+
     fn add(&mut self, tenant: &Tenant) {
         self.count += 1;
         match self.tenants.get_mut(tenant) {
@@ -180,6 +193,8 @@ struct Reader {
     has_legacy: bool,
     with_types: bool,
     is_foreign: bool,
+    /// True if the current object has a value that cannot get its new type.
+    has_misfit: bool,
 }
 
 impl Reader {
@@ -204,6 +219,7 @@ impl Reader {
             named: vectors.named.into_iter().collect(),
             with_types: measure.with_types,
             is_foreign,
+            has_misfit: false,
         })
     }
 
@@ -290,6 +306,20 @@ impl Visit for Reader {
         Ok(())
     }
 
+    fn misfit(&mut self, name: &str, _: &str, reason: &str) -> Result<()> {
+        let kind = self.property_of(name).map(PropertyType::type_name);
+        let what = format!("`{name}` as {}", kind.unwrap_or_default());
+        let first = || (Affected::default(), reason.to_owned());
+        self.found
+            .misfits
+            .entry(what)
+            .or_insert_with(first)
+            .0
+            .add(&self.key);
+        self.has_misfit = true;
+        Ok(())
+    }
+
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         let name = name.unwrap_or_default();
         if !self.knows_vector(name) {
@@ -302,6 +332,7 @@ impl Visit for Reader {
     }
 
     fn end(&mut self) -> Result<()> {
+        self.found.misfit_objects += u64::from(std::mem::take(&mut self.has_misfit));
         Ok(())
     }
 

@@ -1,6 +1,7 @@
 //! Refuses objects that do not match the definition.
 
 use crate::archive::Archive;
+use crate::commands::receiver::HINT_FOR_TYPES;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{Error, Kind, Result};
@@ -42,8 +43,16 @@ pub(super) fn check_fit(
             some.words()
         ));
     }
-    if misfits.is_empty() {
+    // A value that cannot get its new type costs only its own object.
+    let is_only_types = misfits.is_empty();
+    if is_only_types && contents.misfit_objects < contents.count.max(1) {
         return Ok(());
+    }
+    for (what, (some, reason)) in &contents.misfits {
+        misfits.push(format!(
+            "values have the wrong type for {what}: {}; {reason}",
+            some.words()
+        ));
     }
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let hint = match (there.is_some(), is_reshaped) {
@@ -60,8 +69,20 @@ pub(super) fn check_fit(
         .filter(|_| !contents.strange_properties.is_empty());
     let hint = match columns.and_then(|it| it.advice.hint()) {
         Some(advice) => format!("{advice}; or {hint}"),
+        None if is_only_types => HINT_FOR_TYPES.to_owned(),
         None => hint.to_owned(),
     };
+    let mut omitted = Vec::from_iter(contents.strange_properties.keys().cloned());
+    let archived = archive.last_definition().properties()?;
+    omitted.retain(|path| {
+        archived
+            .iter()
+            .any(|it| path.split('.').next() == Some(&it.name))
+    });
+    let hint = request
+        .reshape
+        .hint_for_list(archive.last_definition(), &omitted)
+        .unwrap_or(hint);
     Err(Error::new(
         Kind::Incompatible,
         format!(

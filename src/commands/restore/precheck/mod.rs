@@ -82,7 +82,11 @@ impl Precheck<'_> {
         self.choose_tenants(found, &mut restored)?;
         let now = self.session.at(self.client).server_time().await?;
         let now = now.unwrap_or_else(|| Timestamp::now().as_millisecond());
-        match Expiry::on_arrival(restored, target, now)? {
+        let target = self
+            .request
+            .reshape
+            .with_old_names(self.archive.last_definition(), target)?;
+        match Expiry::on_arrival(restored, &target, now)? {
             Some(expired) => {
                 contents::count(self.archive, expired, || self.session.stop.check()).await
             }

@@ -41,6 +41,17 @@ impl Precheck<'_> {
                 check_found(retry, contents.count)?;
             }
             check_fit(contents, self.request, self.archive, there.as_ref())?;
+            self.check_moved_tenant(contents)?;
+            for (some, reason) in contents
+                .misfits
+                .values()
+                .filter(|_| self.session.is_dry_run)
+            {
+                self.session.warn(&format!(
+                    "objects will be rejected: {}; {reason}",
+                    some.words()
+                ));
+            }
             // The server stores no null, but auto-schema would add the property (seen with 1.40).
             let nulls = contents
                 .undeclared_nulls
@@ -50,7 +61,7 @@ impl Precheck<'_> {
             self.choose_tenants(contents, &mut selection)?;
             let of_target = self.vectors_of_target(contents, there.as_ref())?;
             selection.left_out.extend(of_target);
-            selection.lengths = self.wanted_lengths(contents, there).await?;
+            selection.lengths = self.by_archived_names(self.wanted_lengths(contents, there).await?);
             self.name_misfits(contents, &selection).await?;
             for (name, some) in &contents.strange_vectors {
                 selection.left_out.insert(name.clone());
@@ -78,6 +89,19 @@ impl Precheck<'_> {
             tenants,
             expired: self.contents.get().map_or(0, |found| found.expired),
         })
+    }
+
+    /// A selection is applied before the conversion, which may rename a vector.
+    fn by_archived_names(&self, mut lengths: Known) -> Known {
+        if let Some(conversion) = self.archive.conversion() {
+            for of_tenant in lengths.values_mut() {
+                let archived = |(name, length): (&String, &usize)| {
+                    (conversion.vector_in_source(name).to_owned(), *length)
+                };
+                *of_tenant = of_tenant.iter().map(archived).collect();
+            }
+        }
+        lengths
     }
 
     /// The required dimensions of the vectors whose dimensions vary in the archive.
@@ -314,7 +338,8 @@ pub(in crate::commands::restore) fn selection(
     };
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let described = match lacks_definition {
-        true => definition,
+        true if request.reshape.by_name().is_empty() => definition,
+        true => request.reshape.schema.as_ref().unwrap_or(definition),
         false => archive.last_definition(),
     };
     Ok(Selection {

@@ -51,11 +51,32 @@ impl Precheck<'_> {
         Ok(())
     }
 
+    /// Only its objects show whether a file of another program has the tenant that is moved.
+    pub(super) fn check_moved_tenant(&self, contents: &Contents) -> Result<()> {
+        let is_empty = contents.count == 0
+            && !self.archive.is_ours()
+            && !self.request.subset.selects_objects();
+        match self.archive.tenant_move().filter(|_| is_empty) {
+            Some(moved) => {
+                let message = format!("the file has no object of tenant `{}`", moved.from);
+                Err(self.refusal(message, "correct the name after --tenant"))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Objects with a tenant cannot be written to a collection without tenants.
     fn refuse_tenants(&self, contents: &Contents) -> Result<()> {
         let Some(first) = contents.tenants.keys().find(|it| **it != Tenant::NONE) else {
             return Ok(());
         };
+        if self.request.reshape.removes_tenants() {
+            let message = format!(
+                "collection `{}` would have no tenants, but objects of the archive have tenants, such as `{first}`",
+                self.name
+            );
+            return Err(self.refusal(message, "name exactly one tenant with --tenant <NAME>"));
+        }
         Err(self.refusal(
             format!(
                 "collection `{}` has no tenants, but objects of the archive have tenants, such as `{first}`",self.name

@@ -16,7 +16,11 @@ impl Precheck<'_> {
         if is_undefined || !self.request.moves_vectors(self.archive) {
             return Ok(Vec::new());
         }
-        NewModel::all(self.archive.last_definition(), self.definition, there)
+        let source = self
+            .request
+            .reshape
+            .renamed(self.archive.last_definition())?;
+        NewModel::all(&source, self.definition, there)
     }
 
     /// The vectors that the server computes with its new model.

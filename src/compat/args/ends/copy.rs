@@ -59,7 +59,7 @@ pub struct CopyArgs {
     #[arg(long)]
     pub force_schema: bool,
     /// Apply this JSON merge patch (RFC 7396) to the definition
-    #[arg(long, value_name = "FILE", conflicts_with = "merge")]
+    #[arg(long, value_name = "FILE")]
     pub schema_patch: Option<PathBuf>,
     /// Create the collection without vectorizer modules; vectors come from the source alone
     #[arg(long, value_name = "none", conflicts_with = "merge", value_parser = ["none"])]

@@ -31,10 +31,11 @@ use crate::commands::live::tenants::presence::Presence;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
+use crate::format::Conversion;
 use crate::job::{Bounds, Tuning};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Tenant};
-use crate::pipe::{Budget, Selection, Source};
+use crate::pipe::{Budget, Selection, Source, TenantMove};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Connection, Consistency, Replicas, Role};
 pub(super) use scope::Scope;
@@ -96,8 +97,11 @@ struct Live {
     to_activate: Option<TenantsToActivate>,
     /// Set if the comparison follows what applications do to the `tenants`, which then need not be active.
     presence: Option<Arc<Presence>>,
-    /// The tenant in which the objects of a collection without tenants appear.
-    tenant_for_all: Option<Tenant>,
+    /// Set if the objects of its only tenant appear in another one.
+    moved: Option<TenantMove>,
+    conversion: Option<Arc<Conversion>>,
+    /// True if it holds converted objects, whose properties a selection does not know by their new names.
+    is_converted: bool,
     handle: Handle,
     /// Active tenants with their number of objects before the comparison.
     counted: OnceLock<Vec<(Tenant, u64)>>,
@@ -172,7 +176,7 @@ impl Seen {
         let Holds::Live(live) = &self.holds else {
             return None;
         };
-        let tenants = in_scope(&live.tenants, scope).collect();
+        let tenants = live.in_scope(&live.tenants, scope).collect();
         let check = ReplicaCheck::new(session, policy, &live.client, &live.name, tenants);
         Some(match &live.presence {
             Some(presence) => check.following(presence),
@@ -238,10 +242,29 @@ impl Seen {
         }
     }
 
-    /// Shows the objects of a live collection without tenants in this tenant.
-    pub fn show_in(&mut self, tenant: Tenant) {
+    /// Reads only one tenant of a live collection, and shows its objects in another one.
+    pub fn show_in(&mut self, moved: TenantMove) {
+        let Holds::Live(live) = &mut self.holds else {
+            return;
+        };
+        live.tenants.retain(|it| *it == moved.from);
+        let is_inactive = live.inactive.iter().any(|it| it == moved.from.as_str());
+        live.inactive = Vec::from_iter(is_inactive.then(|| moved.to.to_string()));
+        live.moved = Some(moved);
+        (self.tenants, self.hides_tenants) = (None, false);
+    }
+
+    /// Converts the selected objects of a live collection.
+    pub fn convert(&mut self, conversion: Arc<Conversion>) {
         if let Holds::Live(live) = &mut self.holds {
-            live.tenant_for_all = Some(tenant);
+            live.conversion = Some(conversion);
+        }
+    }
+
+    /// Notes that a live collection holds the converted objects of the other end.
+    pub fn expect_converted(&mut self) {
+        if let Holds::Live(live) = &mut self.holds {
+            live.is_converted = true;
         }
     }
 
@@ -266,7 +289,7 @@ impl Seen {
         let spans = match (&self.holds, &other.holds) {
             (Holds::Archived(archive), Holds::Live(live))
             | (Holds::Live(live), Holds::Archived(archive))
-                if !live.activates_any() && live.tenant_for_all.is_none() =>
+                if !live.activates_any() && live.moved.is_none() =>
             {
                 spans_in_order(archive)
             }
@@ -290,6 +313,7 @@ impl Seen {
             Holds::Live(live) => {
                 let selection = Selection {
                     tenants: None,
+                    properties: selection.properties.clone().filter(|_| !live.is_converted),
                     ..selection
                 };
                 let feeds = live.feeds(scope, selection, ranges, &policy).await;
@@ -353,16 +377,19 @@ impl Live {
         policy: &Policy,
     ) -> Result<Vec<Feed>> {
         let inactive: BTreeSet<Tenant> = match &self.to_activate {
-            Some(to_activate) => in_scope(&to_activate.tenants, scope).collect(),
+            Some(to_activate) => self.in_scope(&to_activate.tenants, scope).collect(),
             None => BTreeSet::new(),
         };
-        let active: Vec<Tenant> = in_scope(&self.tenants, scope).collect();
+        let active: Vec<Tenant> = self.in_scope(&self.tenants, scope).collect();
         let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
         let counts = self.count(policy, &active).await?;
         let of_tenants = ranges_of(&counts);
         let fields = Fields::of_objects(!scope.selection.without_vectors);
         let source = self.handle.source(fields, all.clone()).counted(counts);
-        let source = source.shown_in(self.tenant_for_all.clone()).only(selection);
+        let source = source
+            .shown_in(self.moved.clone())
+            .only(selection)
+            .converted(self.conversion.clone());
         let Some(TenantsToActivate { folder, .. }) = &self.to_activate else {
             return Ok(self.feeds_of(source, ranges, of_tenants, Feed::Live));
         };
@@ -424,14 +451,16 @@ impl Live {
         let _ = self.counted.set(counts.clone());
         Ok(counts)
     }
-}
 
-fn in_scope<'a>(
-    tenants: impl IntoIterator<Item = &'a Tenant>,
-    scope: &Scope,
-) -> impl Iterator<Item = Tenant> {
-    let tenants = tenants
-        .into_iter()
-        .filter(|tenant| scope.objects && scope.has(tenant));
-    tenants.cloned()
+    fn in_scope<'a>(
+        &self,
+        tenants: impl IntoIterator<Item = &'a Tenant>,
+        scope: &Scope,
+    ) -> impl Iterator<Item = Tenant> {
+        let tenants = tenants.into_iter().filter(|tenant| {
+            let shown = self.moved.as_ref().map_or(*tenant, |it| &it.to);
+            scope.objects && scope.has(shown)
+        });
+        tenants.cloned()
+    }
 }

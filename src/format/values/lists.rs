@@ -3,13 +3,13 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-use super::values::quoted;
+use super::json::quoted;
 
 /// Rows of a multi-vector are the deepest lists.
 const MAX_DEPTH: usize = 2;
 
 /// The list as JSON. An element without quotes stays a number if it is one, and is text otherwise.
-pub(super) fn as_json(text: &str) -> Result<String, &'static str> {
+pub(crate) fn as_json(text: &str) -> Result<String, &'static str> {
     let text = text.trim();
     if text.starts_with('[') && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok() {
         return Ok(text.to_owned());

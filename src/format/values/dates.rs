@@ -2,18 +2,18 @@
 
 use jiff::civil::{Date, Time};
 
-use super::values::{Line, elements_of, members_of, plain_text, quoted};
+use super::json::{Line, elements_of, members_of, plain_text, quoted};
 use crate::model::{DataType, PropertyType};
 
 /// A date in RFC 3339 as the server returns it: no zero ends the fraction of a second, and UTC is `Z`.
-pub(super) struct Completed {
+pub(crate) struct Completed {
     pub text: String,
     /// True if the time or the zone was missing; midnight and UTC are assumed then.
     pub is_assumed: bool,
 }
 
 /// Reads a date that starts with its year; `None` for any other text.
-pub(super) fn complete(text: &str) -> Option<Completed> {
+pub(crate) fn complete(text: &str) -> Option<Completed> {
     let (day, rest) = text.split_at_checked(10)?;
     let day = day.replace('/', "-");
     day.parse::<Date>()
@@ -59,7 +59,7 @@ fn offset(text: &str) -> Option<String> {
 }
 
 /// A JSON value with its dates as the server returns them, and all else as it is; `None` if it has no date.
-pub(super) fn respelled(json: &str, property: &PropertyType) -> Option<String> {
+pub(crate) fn respelled(json: &str, property: &PropertyType) -> Option<String> {
     if !has_dates(property) {
         return None;
     }

@@ -23,15 +23,15 @@ const CLIENT_METADATA: [&str; 8] = [
 ];
 
 /// The maximum number of columns of a table, or of members of an object.
-pub(super) const MAX_COLUMNS: usize = 10_000;
+pub(crate) const MAX_COLUMNS: usize = 10_000;
 /// The maximum number of elements of a list, or of members at any depth.
 const MAX_ELEMENTS: usize = 4_000_000;
 
-pub(super) type Member<'a> = (Cow<'a, str>, &'a str);
+pub(crate) type Member<'a> = (Cow<'a, str>, &'a str);
 
 /// A JSON object that is written member by member.
 #[derive(Default)]
-pub(super) struct Line(String);
+pub(crate) struct Line(String);
 
 impl Line {
     pub fn raw(&mut self, name: &str, value: Option<&str>) {
@@ -55,17 +55,17 @@ impl Line {
     }
 }
 
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-pub(super) fn too_many_columns() -> Error {
+pub(crate) fn too_many_columns() -> Error {
     let message = format!("a row has more than {MAX_COLUMNS} columns");
     Error::new(Kind::Incompatible, message)
 }
 
 /// The first of these names, for a message.
-pub(super) fn some_of<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> String {
+pub(crate) fn some_of<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> String {
     const NAMED: usize = 30;
     let others = (names.len() > NAMED).then(|| "others".to_owned());
     let names = names
@@ -75,12 +75,12 @@ pub(super) fn some_of<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> S
 }
 
 /// The members of a JSON object, in order.
-pub(super) fn members_of(text: &str) -> Result<Vec<Member<'_>>> {
+pub(crate) fn members_of(text: &str) -> Result<Vec<Member<'_>>> {
     parts_of(text, '{', "an object")
 }
 
 /// The elements of a JSON list.
-pub(super) fn elements_of(text: &str) -> Result<Vec<&str>> {
+pub(crate) fn elements_of(text: &str) -> Result<Vec<&str>> {
     let parts = parts_of(text, '[', "a list")?;
     Ok(parts.into_iter().map(|(_, value)| value).collect())
 }
@@ -146,7 +146,7 @@ fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<Member<'t>
 }
 
 /// The vectors of a JSON object by name, without those that are null.
-pub(super) fn named(value: &str) -> Result<Vec<Member<'_>>> {
+pub(crate) fn named(value: &str) -> Result<Vec<Member<'_>>> {
     if value == "null" {
         return Ok(Vec::new());
     }
@@ -155,7 +155,7 @@ pub(super) fn named(value: &str) -> Result<Vec<Member<'_>>> {
     Ok(vectors)
 }
 
-pub(super) fn is_uuid(value: &str) -> bool {
+pub(crate) fn is_uuid(value: &str) -> bool {
     let text = value
         .strip_prefix('"')
         .and_then(|rest| rest.strip_suffix('"'));
@@ -163,7 +163,7 @@ pub(super) fn is_uuid(value: &str) -> bool {
 }
 
 /// Vectors by name; `{"f32":…}` is one vector.
-pub(super) fn is_map_of_vectors(value: &str) -> bool {
+pub(crate) fn is_map_of_vectors(value: &str) -> bool {
     value.starts_with('{')
         && !members_of(value).is_ok_and(|members| {
             members
@@ -173,7 +173,7 @@ pub(super) fn is_map_of_vectors(value: &str) -> bool {
 }
 
 /// Why this JSON value is not a vector. Lists of small numbers are not decoded for that, because it would take too long.
-pub(super) fn vector_refusal(json: &str) -> Option<String> {
+pub(crate) fn vector_refusal(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
     let is_large =
         memchr::memchr2_iter(b'e', b'E', bytes).any(|at| bytes.get(at + 1) != Some(&b'-'));
@@ -185,7 +185,7 @@ pub(super) fn vector_refusal(json: &str) -> Option<String> {
     Some(format!("its vector is invalid: {}", error.message()))
 }
 
-pub(super) fn is_client_metadata(value: &str) -> bool {
+pub(crate) fn is_client_metadata(value: &str) -> bool {
     value == "null"
         || members_of(value).is_ok_and(|members| {
             members
@@ -195,24 +195,24 @@ pub(super) fn is_client_metadata(value: &str) -> bool {
 }
 
 /// A number, also one that was written as text.
-pub(super) fn number(value: &str) -> Option<&str> {
+pub(crate) fn number(value: &str) -> Option<&str> {
     let digits = value.trim_matches('"');
     digits.parse::<i64>().is_ok().then_some(digits)
 }
 
 /// Text without its quotes, and anything else as it is spelled.
-pub(super) fn plain_text(value: &str) -> String {
+pub(crate) fn plain_text(value: &str) -> String {
     serde_json::from_str(value).unwrap_or_else(|_| value.to_owned())
 }
 
 /// Enough of a text to find it by.
-pub(super) fn beginning(text: &str) -> &str {
+pub(crate) fn beginning(text: &str) -> &str {
     let end = text.char_indices().nth(60).map(|(end, _)| end);
     &text[..end.unwrap_or(text.len())]
 }
 
 /// The id and the tenant of a line, which name an object that is not restored.
-pub(super) fn key_alone(line: &str) -> Option<String> {
+pub(crate) fn key_alone(line: &str) -> Option<String> {
     let mut key = Line::default();
     for (name, value) in members_of(line).ok()? {
         if matches!(&*name, "id" | "tenant" | "class") {
@@ -223,7 +223,7 @@ pub(super) fn key_alone(line: &str) -> Option<String> {
 }
 
 /// The text with `null` in the place of numbers that JSON does not have, and the first of them; `None` without any.
-pub(super) fn replace_bare_numbers(text: &str) -> Option<(String, &'static str)> {
+pub(crate) fn replace_bare_numbers(text: &str) -> Option<(String, &'static str)> {
     const NUMBERS: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
     let (mut out, mut first) = (String::with_capacity(text.len()), None);
     let (mut rest, mut is_text) = (text, false);

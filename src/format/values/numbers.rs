@@ -4,7 +4,7 @@
 const SAFE_DIGITS: usize = 15;
 
 /// A finite number and the digits that it was written with.
-pub(super) struct Number {
+pub(crate) struct Number {
     value: f64,
     /// Without zeros at both ends.
     digits: String,
@@ -62,7 +62,9 @@ fn rounded(to: impl std::fmt::Display) -> String {
 
 fn not_a_number(text: &str) -> String {
     let is_part = |it: char| it.is_ascii_digit() || "+-.,' \u{a0}\u{202f}".contains(it);
-    let advice = if text.chars().all(is_part) {
+    let advice = if !text.contains(|it: char| it.is_numeric()) {
+        ""
+    } else if text.chars().all(is_part) {
         "; write it with a decimal point, without a decimal comma or separators of thousands, such as 1234.5"
     } else {
         "; write it with the digits 0 to 9, without units or brackets, such as -1234.5"
@@ -71,7 +73,7 @@ fn not_a_number(text: &str) -> String {
 }
 
 /// True for `1.000`, which is a thousand in countries whose tables have semicolons.
-pub(super) fn may_have_thousands(text: &str) -> bool {
+pub(crate) fn may_have_thousands(text: &str) -> bool {
     let text = text.trim_start_matches(['-', '+']);
     text.split_once('.').is_some_and(|(whole, rest)| {
         (1..=3).contains(&whole.len())

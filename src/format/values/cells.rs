@@ -1,13 +1,13 @@
-//! The one conversion from a value of a file to a property or a vector.
+//! The one conversion from a value of a file or of a collection to a property or a vector.
 //!
-//! The result has exactly the value of the file. Where that is impossible, or the spelling has two meanings, the error
+//! The result has exactly the same value. Where that is impossible, or the spelling has two meanings, the error
 //! shows the value and says what would help. Such an error costs one object.
 
 use base64_simd::STANDARD;
+use serde::{Deserialize, Serialize};
 
+use super::json::{Line, beginning, elements_of, members_of, plain_text, quoted, vector_refusal};
 use super::numbers::{Number, may_have_thousands};
-use super::reading::VectorType;
-use super::values::{Line, beginning, elements_of, members_of, plain_text, quoted, vector_refusal};
 use super::{dates, lists};
 use crate::format::parquet::Tagged;
 use crate::model::{DataType, PropertyType};
@@ -18,9 +18,20 @@ const MISSING: [&str; 9] = ["", "null", "\\N", "none", "nan", "nat", "na", "n/a"
 /// Values are converted down to this depth; the server accepts no deeper ones.
 const MAX_DEPTH: u8 = 128;
 
+/// The type of the numbers in a vector that is stored as bytes, little-endian.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum VectorType {
+    F16,
+    Bf16,
+    F32,
+    F64,
+    I8,
+}
+
 /// Where a value comes from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(crate) enum Origin {
     #[default]
     Json,
     /// The export of a server.
@@ -28,6 +39,8 @@ pub(super) enum Origin {
     /// A table of text with this separator.
     Text(u8),
     Parquet,
+    /// A property of another type. No word stands for a missing value there.
+    Property,
 }
 
 impl Origin {
@@ -38,7 +51,7 @@ impl Origin {
 
 /// How the values of one object are converted.
 #[derive(Clone, Copy)]
-pub(super) struct Conversion {
+pub(crate) struct ValueConversion {
     pub origin: Origin,
     pub coerce_dates: bool,
     pub vector_type: Option<VectorType>,
@@ -51,7 +64,7 @@ pub(super) struct Conversion {
 /// JSON text, or why the value has none.
 type Converted = Result<String, String>;
 
-impl Conversion {
+impl ValueConversion {
     fn tagged(self, json: &str) -> Option<Tagged> {
         Tagged::parse(json).filter(|_| self.origin == Origin::Parquet)
     }
@@ -73,6 +86,9 @@ impl Conversion {
         let Some(property) = property else {
             return self.natural(json, tagged);
         };
+        if self.origin == Origin::Property {
+            return self.retyped(json, property);
+        }
         if !property.is_list {
             return self.one(json, property);
         }
@@ -83,7 +99,7 @@ impl Conversion {
         let list = lists::as_json(&text).map_err(|reason| shown(&text, reason))?;
         // A list in a cell has its own separators, whatever those of the table are.
         let inner = match self.origin {
-            Origin::Text(_) => Conversion {
+            Origin::Text(_) => ValueConversion {
                 origin: Origin::Json,
                 ..self
             },
@@ -92,6 +108,41 @@ impl Conversion {
         each(&list, |element| match inner.one(element, property)? {
             value if value == "null" => Err(shown(&text, "lacks a value, which a list cannot do")),
             value => Ok(value),
+        })
+    }
+
+    /// A single value and a list of one stand for each other. A text that holds a list in JSON stands for that list.
+    fn retyped(self, json: &str, property: &PropertyType) -> Converted {
+        let one = |json: &str| {
+            let is_of_server = !json.starts_with('"');
+            ValueConversion {
+                is_of_server,
+                ..self
+            }
+            .one(json, property)
+        };
+        if !property.is_list {
+            if !json.starts_with('[') {
+                return one(json);
+            }
+            return match elements_of(json).as_deref() {
+                Ok([]) => Ok("null".to_owned()),
+                Ok([only]) => one(only),
+                _ => Err(shown(
+                    json,
+                    "has several values; declare the property as a list",
+                )),
+            };
+        }
+        let text = plain_text(json);
+        let fits =
+            |element: &&str| property.data_type != DataType::Text || element.starts_with('"');
+        if !json.starts_with('[') && !elements_of(&text).is_ok_and(|all| all.iter().all(fits)) {
+            return Ok(format!("[{}]", one(json)?));
+        }
+        each(&text, |element| match element {
+            "null" => Err(shown(&text, "lacks a value, which a list cannot do")),
+            element => one(element),
         })
     }
 
@@ -145,7 +196,7 @@ impl Conversion {
             _ => {
                 let text = self.text(json)?;
                 let is_blob = matches!(property.data_type, DataType::Blob | DataType::BlobHash);
-                if is_missing(&text) && !is_blob {
+                if is_missing(&text) && !is_blob && self.origin != Origin::Property {
                     return Ok("null".to_owned());
                 }
                 self.parsed(text.trim(), property)
@@ -225,7 +276,7 @@ impl Conversion {
     fn object(self, json: &str, nested: &[PropertyType]) -> Converted {
         let members = members_of(json).map_err(|_| shown(json, "is not an object in JSON"))?;
         let inner = match self.origin {
-            Origin::Text(_) => Conversion {
+            Origin::Text(_) => ValueConversion {
                 origin: Origin::Json,
                 ..self
             },
@@ -234,6 +285,10 @@ impl Conversion {
         let mut object = Line::default();
         for (name, value) in members {
             let property = nested.iter().find(|property| property.name == name);
+            if self.origin == Origin::Property && property.is_none() && !nested.is_empty() {
+                let reason = format!("has the undeclared member `{}`", beginning(&name));
+                return Err(shown(json, &reason));
+            }
             let value = inner.property(value, property);
             let value = value.map_err(|reason| format!("`{}`: {reason}", beginning(&name)))?;
             object.raw(&name, Some(&value));
@@ -313,13 +368,13 @@ fn unquoted_numbers(list: &str) -> Converted {
 }
 
 /// The word in a JSON string that stands for a missing value, unless its property is text.
-pub(super) fn word_for_missing(json: &str) -> Option<String> {
+pub(crate) fn word_for_missing(json: &str) -> Option<String> {
     let text = (json.len() < 16 && json.starts_with('"')).then(|| plain_text(json))?;
     (is_missing(&text) && !text.trim().is_empty()).then(|| text.trim().to_owned())
 }
 
 /// True if such a word is no value in this property.
-pub(super) fn has_words_for_missing(property: &PropertyType) -> bool {
+pub(crate) fn has_words_for_missing(property: &PropertyType) -> bool {
     let takes_any = matches!(
         property.data_type,
         DataType::Text | DataType::Blob | DataType::BlobHash | DataType::Other(_)

@@ -1,0 +1,108 @@
+//! An archive as a restore sees it: one tenant under another name, and objects that are converted.
+//!
+//! The stored units, their checksums and the cursors stay as they are.
+
+use std::sync::Arc;
+
+use super::trailer::{Frame, KeyText, TenantState, Trailer};
+use crate::error::Result;
+use crate::format::Conversion;
+use crate::model::{Key, ObjectId};
+use crate::pipe::{Convert, Page, Selection, TenantMove};
+
+/// The default shows an archive as it is stored.
+#[derive(Clone, Default)]
+pub(super) struct View {
+    pub tenant: Option<Arc<MovedTenant>>,
+    pub conversion: Option<Arc<Conversion>>,
+}
+
+/// The only tenant that is shown.
+pub(super) struct MovedTenant {
+    pub moved: TenantMove,
+    /// The new tenant, if it has a name. It is active.
+    pub tenants: Vec<TenantState>,
+    /// Describes the objects of the tenant alone. The digests stay as they are.
+    pub trailer: Option<Trailer>,
+    stored: Arc<Selection>,
+}
+
+impl MovedTenant {
+    pub fn new(moved: TenantMove, stored: Option<&Trailer>) -> Self {
+        let state = |name: &str| TenantState {
+            name: name.to_owned(),
+            status: "HOT".to_owned(),
+        };
+        let tenants = Vec::from_iter(moved.to.name().map(state));
+        let mut trailer = stored.cloned();
+        if let Some(trailer) = &mut trailer {
+            (trailer.tenants, trailer.other_tenants) = (tenants.clone(), 0);
+            let integrity = &mut trailer.integrity;
+            integrity.tenants.retain(|it| it.tenant == moved.from);
+            for entry in &mut integrity.tenants {
+                entry.tenant = moved.to.clone();
+            }
+            for frame in &mut integrity.frames {
+                move_span(frame, &moved);
+            }
+        }
+        let stored = Arc::new(Selection {
+            tenants: Some([moved.from.clone()].into()),
+            ..Selection::default()
+        });
+        MovedTenant {
+            moved,
+            tenants,
+            trailer,
+            stored,
+        }
+    }
+
+    /// `None` without a table of contents.
+    pub fn object_count(&self) -> Option<u64> {
+        let entries = self.trailer.as_ref()?.integrity.tenants.iter();
+        Some(entries.map(|it| it.count).sum())
+    }
+}
+
+/// Cuts the keys of a frame down to those of the tenant.
+fn move_span(frame: &mut Frame, TenantMove { from, to }: &TenantMove) {
+    let (Some(KeyText(first)), Some(KeyText(last))) = (&mut frame.first, &mut frame.last) else {
+        return;
+    };
+    if first <= last && (*from < first.tenant || last.tenant < *from) {
+        (frame.first, frame.last, frame.count) = (None, None, 0);
+        return;
+    }
+    for (key, border) in [(first, ObjectId::NIL), (last, ObjectId::MAX)] {
+        let id = if key.tenant == *from { key.id } else { border };
+        *key = Key::of(id).in_tenant(to);
+    }
+}
+
+impl View {
+    /// False if the table of contents shows that nothing is selected in the unit with this `stored` entry.
+    pub fn touches(&self, index: u64, stored: Option<&Frame>, selection: &Selection) -> bool {
+        let is_touched = |frame: Option<&Frame>, selection: &Selection| {
+            frame.is_none_or(|it| it.is_touched_by(selection))
+        };
+        let Some(tenant) = &self.tenant else {
+            return is_touched(stored, selection);
+        };
+        let trailer = tenant.trailer.as_ref();
+        let shown = trailer.and_then(|it| it.integrity.frames.get(index as usize));
+        is_touched(stored, &tenant.stored) && is_touched(shown, selection)
+    }
+
+    /// The selected part of a stored page.
+    pub fn show(&self, mut page: Page, selection: &Arc<Selection>) -> Result<Page> {
+        if let Some(tenant) = &self.tenant {
+            page = tenant.stored.of(page)?.in_tenant(&tenant.moved.to);
+        }
+        let page = selection.of(page)?;
+        Ok(match &self.conversion {
+            Some(conversion) => conversion.clone().page(page),
+            None => page,
+        })
+    }
+}

@@ -1,0 +1,238 @@
+//! The conversion of a copy, and the look at the source that refuses a patch with which no object would arrive whole.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::commands::copy::collection_plan::CollectionPlan;
+use crate::commands::live::handle::Fields;
+use crate::commands::receiver::{Caution, HINT_FOR_TYPES, omitted, spellings, vector_names};
+use crate::commands::request::CopyOptions;
+use crate::commands::session::Session;
+use crate::count::counted;
+use crate::error::{Error, Kind, Result};
+use crate::format::Conversion;
+use crate::job::Bounds;
+use crate::model::{Definition, Key, ObjectId, Times};
+use crate::pipe::{Budget, Vector, Visit};
+
+const PAGE: Budget = Budget::of(200, 4 << 20);
+
+impl CopyOptions {
+    /// What becomes of the objects of `source` in `target`; `None` if they stay as they are.
+    pub(super) fn conversion(
+        &self,
+        source: &Definition,
+        target: &Definition,
+    ) -> Result<Option<Arc<Conversion>>> {
+        self.reshape.conversion(source, target, self.coerce_dates)
+    }
+}
+
+fn refusal(message: String, hint: &str) -> Error {
+    Error::new(Kind::Incompatible, message)
+        .with_kept("nothing was written")
+        .with_hint(hint)
+}
+
+impl CollectionPlan {
+    /// Refuses a new definition that lacks what objects have, or whose types fit no object. Reads the source only as far
+    /// as that needs. A dry run reads all of it, to count the objects that would be rejected.
+    pub(super) async fn check_conversion(&mut self, session: &Session) -> Result<()> {
+        let (request, source) = (&self.request, &self.ends.found.definition);
+        let (reshape, target) = (&request.reshape, &self.wanted.definition);
+        if self.is_standby || reshape.patch.is_none() && reshape.schema.is_none() {
+            return Ok(());
+        }
+        reshape.check_references(source, target)?;
+        let conversion = request.conversion(source, target)?;
+        self.check_vectors(conversion.as_deref())?;
+        let mut selected = source.properties()?;
+        selected.retain(|it| {
+            self.selection.has_property(&it.name) && !(request.skip_references && it.is_reference())
+        });
+        let mut look = Look {
+            omitted: omitted(&selected, &target.properties()?, reshape.by_name()),
+            key: Key::of(ObjectId::NIL),
+            with_omitted: None,
+            misfits: BTreeMap::new(),
+            has_misfit: false,
+            fitting: 0,
+        };
+        let has_types = conversion.as_ref().is_some_and(|it| it.changes_types());
+        if has_types || !look.omitted.is_empty() {
+            session
+                .stop
+                .cuts_short(self.read(
+                    conversion.clone(),
+                    &mut look,
+                    session.is_dry_run && has_types,
+                ))
+                .await?;
+        }
+        let is_read = self.seen.to_activate.is_empty();
+        if !look.omitted.is_empty() && (look.with_omitted.is_some() || !is_read) {
+            let who = look.with_omitted.map_or(
+                "inactive tenants may have them".to_owned(),
+                |(key, path)| format!("object {key} has `{path}`"),
+            );
+            let message = format!(
+                "the new definition lacks `{}`, and {who}",
+                look.omitted.join("`, `")
+            );
+            let hint = reshape.hint_for_list(source, &look.omitted);
+            return Err(refusal(
+                message,
+                hint.as_deref().unwrap_or("add them to the definition"),
+            ));
+        }
+        let words = |it: &Misfits| {
+            format!(
+                "{}, such as {}: {}",
+                counted(it.count, "object"),
+                it.first,
+                it.reason
+            )
+        };
+        let misfits = Vec::from_iter(look.misfits.values().map(words)).join("; ");
+        if look.fitting == 0 && !misfits.is_empty() && is_read {
+            return Err(refusal(
+                format!("no object fits the new types: {misfits}"),
+                HINT_FOR_TYPES,
+            ));
+        }
+        let mut cautions = reshape.describe(source, conversion.as_deref())?;
+        if session.is_dry_run && !misfits.is_empty() {
+            let text = format!("objects will be rejected: {misfits}");
+            cautions.push(Caution {
+                topic: "rejected",
+                text,
+            });
+        }
+        self.cautions.extend(cautions);
+        Ok(())
+    }
+
+    /// Refuses a vector of the source that has no place in the target.
+    fn check_vectors(&self, conversion: Option<&Conversion>) -> Result<()> {
+        let (source, target) = (&self.ends.found.definition, &self.wanted.definition);
+        let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));
+        for vector in vector_names(target)? {
+            known.extend(spellings(target, &vector)?);
+        }
+        let mut names = vector_names(source)?
+            .into_iter()
+            .filter(|_| !self.request.skip_vectors);
+        let Some(name) = names.find(|name| !known.contains(name)) else {
+            return Ok(());
+        };
+        Err(match name.as_str() {
+            "" => refusal(
+                "the new definition has no place for the unnamed vector".to_owned(),
+                "call one of the new vectors `default`, which then gets it, or leave the vectors out with --skip-vectors",
+            ),
+            _ => refusal(
+                format!("the new definition lacks vector `{name}`"),
+                &format!(r#"to drop it, use the patch {{"vectorConfig":{{"{name}":null}}}}"#),
+            ),
+        })
+    }
+
+    async fn read(
+        &self,
+        conversion: Option<Arc<Conversion>>,
+        look: &mut Look,
+        reads_all: bool,
+    ) -> Result<()> {
+        let (live, counts) = (&self.seen.live, self.seen.counts.iter().cloned());
+        let source = live
+            .source(Fields::Properties, self.seen.active().cloned())
+            .counted(counts);
+        let source = source.only(self.selection.clone()).converted(conversion);
+        let mut pages = live.pages(&source, vec![Bounds::ALL_KEYS], PAGE);
+        while let Some(page) = pages.next().await? {
+            page.objects.walk(look)?;
+            if look.with_omitted.is_some()
+                || look.fitting > 0 && look.omitted.is_empty() && !reads_all
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The objects in which one property cannot get its new type.
+struct Misfits {
+    count: u64,
+    first: Key,
+    reason: String,
+}
+
+/// What the converted objects have shown so far.
+struct Look {
+    /// The paths of the properties that the target lacks.
+    omitted: Vec<String>,
+    key: Key,
+    /// The first object with a value at one of these paths.
+    with_omitted: Option<(Key, String)>,
+    misfits: BTreeMap<String, Misfits>,
+    has_misfit: bool,
+    /// The number of objects whose values all fit.
+    fitting: u64,
+}
+
+fn has_value(value: &Value, path: &[&str]) -> bool {
+    match (value, path) {
+        (Value::Array(all), [_, ..]) => all.iter().any(|it| has_value(it, path)),
+        (_, [name, rest @ ..]) => has_value(&value[*name], rest),
+        (_, []) => !value.is_null(),
+    }
+}
+
+impl Visit for Look {
+    fn object(&mut self, key: &Key, _: Times) -> Result<()> {
+        self.key = key.clone();
+        Ok(())
+    }
+
+    fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        let is_found = |path: &&String| {
+            let path = Vec::from_iter(path.split('.'));
+            path[0] == name && serde_json::from_str(json).is_ok_and(|it| has_value(&it, &path[1..]))
+        };
+        if let Some(path) = self.omitted.iter().find(is_found) {
+            self.with_omitted
+                .get_or_insert_with(|| (self.key.clone(), path.clone()));
+        }
+        Ok(())
+    }
+
+    fn misfit(&mut self, name: &str, _: &str, reason: &str) -> Result<()> {
+        let first = || Misfits {
+            count: 0,
+            first: self.key.clone(),
+            reason: reason.to_owned(),
+        };
+        self.misfits
+            .entry(name.to_owned())
+            .or_insert_with(first)
+            .count += 1;
+        self.has_misfit = true;
+        Ok(())
+    }
+
+    fn vector(&mut self, _: Option<&str>, _: Vector<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    fn end(&mut self) -> Result<()> {
+        self.fitting += u64::from(!std::mem::take(&mut self.has_misfit));
+        Ok(())
+    }
+
+    fn needs_numbers(&self) -> bool {
+        false
+    }
+}

@@ -1,0 +1,317 @@
+//! Derives the conversion of the objects from the two definitions and the patch, and says what it does.
+//!
+//! Types of properties never change in a source, and a job records its patch and its target. So every run of a job
+//! derives the same conversion.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use crate::commands::receiver::Caution;
+use crate::commands::receiver::definition::Reshape;
+use crate::commands::receiver::patch::ByName;
+use crate::commands::receiver::patch_check::without_name;
+use crate::commands::receiver::unnamed_vector::{DEFAULT, has_unnamed, heir};
+use crate::commands::receiver::vectors::vector_names;
+use crate::error::{Error, Kind, Result};
+use crate::format::{Conversion, PropertyChange, PropertyChanges};
+use crate::model::{DataType, Definition, PropertyType, closest, stored_name};
+
+impl Reshape {
+    /// What becomes of the objects of `source` in `target`; `None` if they stay as they are.
+    pub(in crate::commands) fn conversion(
+        &self,
+        source: &Definition,
+        target: &Definition,
+        coerce_dates: bool,
+    ) -> Result<Option<Arc<Conversion>>> {
+        if self.patch.is_none() && self.schema.is_none() {
+            return Ok(None);
+        }
+        let conversion = Conversion {
+            properties: changes(&source.properties()?, &target.properties()?, self.by_name()),
+            vectors: self.vector_changes(source, target)?,
+            coerce_dates,
+        };
+        let is_needed = !conversion.properties.is_empty() || !conversion.vectors.is_empty();
+        Ok(is_needed.then(|| Arc::new(conversion)))
+    }
+
+    fn vector_changes(
+        &self,
+        source: &Definition,
+        target: &Definition,
+    ) -> Result<BTreeMap<String, Option<String>>> {
+        let (old, new) = (source.value()?, target.value()?);
+        let patch = self.patch.as_ref().unwrap_or(&Value::Null);
+        let removes = |owner: &Value, name: &str| owner.get(name).is_some_and(Value::is_null);
+        let (names, kept, mut all) = (
+            vector_names(source)?,
+            vector_names(target)?,
+            BTreeMap::new(),
+        );
+        for name in names.iter().filter(|name| !kept.contains(name)) {
+            let asks_for_unnamed =
+                patch["vectorizer"].is_string() || patch["vectorIndexType"].is_string();
+            let change = match name.as_str() {
+                "" if heir(&old, &new).is_some() => heir(&old, &new),
+                "" if names.len() > 1 && removes(patch, "vectorIndexType") => None,
+                "" => continue,
+                DEFAULT
+                    if names.len() == 1
+                        && has_unnamed(&new)
+                        && (asks_for_unnamed || !removes(&patch["vectorConfig"], name)) =>
+                {
+                    Some("")
+                }
+                _ if removes(patch, "vectorConfig") || removes(&patch["vectorConfig"], name) => {
+                    None
+                }
+                _ => continue,
+            };
+            all.insert(name.clone(), change.map(str::to_owned));
+        }
+        Ok(all)
+    }
+
+    /// The lines of the plan for this conversion of `source`.
+    pub(in crate::commands) fn describe(
+        &self,
+        source: &Definition,
+        conversion: Option<&Conversion>,
+    ) -> Result<Vec<Caution>> {
+        let (mut converted, mut dropped, mut all) = (Vec::new(), Vec::new(), Vec::new());
+        if let Some(conversion) = conversion {
+            describe(&conversion.properties, "", &mut converted, &mut dropped);
+            for (old, new) in &conversion.vectors {
+                match new {
+                    Some(new) => converted.push(format!(
+                        "{} becomes {}",
+                        vector_words(old),
+                        vector_words(new)
+                    )),
+                    None => dropped.push(vector_words(old)),
+                }
+            }
+        }
+        if !converted.is_empty() {
+            all.push(Caution {
+                topic: Caution::CONVERTED,
+                text: converted.join("; "),
+            });
+        }
+        if !dropped.is_empty() {
+            let verb = if dropped.len() == 1 { "is" } else { "are" };
+            let text = format!("{} {verb} left out", dropped.join(", "));
+            all.push(Caution {
+                topic: Caution::DROPPED,
+                text,
+            });
+        }
+        let known = source.vectors()?.named;
+        let named = self
+            .patch
+            .iter()
+            .filter_map(|it| it["vectorConfig"].as_object())
+            .flatten();
+        for (name, _) in named.filter(|it| it.1.is_null() && !known.contains(it.0)) {
+            let meant = closest(name, known.iter().map(String::as_str));
+            let meant = meant
+                .map(|it| format!("; did you mean `{it}`?"))
+                .unwrap_or_default();
+            let text =
+                format!("the patch drops vector `{name}`, which the source does not have{meant}");
+            all.push(Caution {
+                topic: "unknown vector",
+                text,
+            });
+        }
+        Ok(all)
+    }
+
+    /// Refuses a property that holds references at one end and values at the other.
+    pub(in crate::commands) fn check_references(
+        &self,
+        source: &Definition,
+        target: &Definition,
+    ) -> Result<()> {
+        let there = target.properties()?;
+        for old in source.properties()? {
+            let new = self
+                .by_name()
+                .new_name(&old.name)
+                .and_then(|name| find(&there, &name));
+            if let Some(new) = new.filter(|new| new.is_reference() != old.is_reference()) {
+                let (name, from, to) = (&old.name, old.type_name(), new.type_name());
+                let hint = match new.targets().first().and_then(DataType::meant_by) {
+                    Some(hint) => hint,
+                    None => format!(
+                        "keep the type of `{name}`, or drop it with null and add a property with another name"
+                    ),
+                };
+                let message = format!(
+                    "property `{name}` cannot change from {from} to {to}: a reference is not a value"
+                );
+                return Err(Error::new(Kind::Incompatible, message)
+                    .with_kept("nothing was written")
+                    .with_hint(hint));
+            }
+        }
+        Ok(())
+    }
+
+    /// The hint for a patch whose list leaves out properties that objects have; `None` for other patches. `omitted` are
+    /// their paths.
+    pub(in crate::commands) fn hint_for_list(
+        &self,
+        source: &Definition,
+        omitted: &[String],
+    ) -> Option<String> {
+        let (list, class) = (
+            self.patch.as_ref()?.get("properties")?,
+            source.value().ok()?,
+        );
+        if list.is_object() {
+            return None;
+        }
+        let known = class["properties"].as_array()?;
+        let mut by_name = serde_json::Map::new();
+        for property in list.as_array().into_iter().flatten() {
+            let name = property["name"].as_str()?;
+            let mut settings = without_name(property);
+            if let Some(old) = known.iter().find(|it| it["name"] == name) {
+                settings
+                    .as_object_mut()?
+                    .retain(|name, value| old[name] != *value && name != "nestedProperties");
+            }
+            if settings != json!({}) {
+                by_name.insert(name.to_owned(), settings);
+            }
+        }
+        let path = omitted.first()?;
+        let with = |change: Value| {
+            let mut names = path.rsplit('.');
+            let inner = json!({names.next().unwrap_or_default(): change});
+            json!({"properties": names.fold(inner, |inner, name| json!({name: {"nestedProperties": inner}}))})
+        };
+        // One property has gone and one is new, so it was probably renamed.
+        let is_new = |name: &&String| known.iter().all(|it| it["name"] != **name);
+        let new = Vec::from_iter(by_name.keys().filter(is_new).cloned());
+        if let ([old], [new]) = (omitted, &new[..])
+            && !old.contains('.')
+        {
+            let mut renamed = by_name.remove(new)?;
+            renamed["name"] = new.as_str().into();
+            by_name.insert(old.clone(), renamed);
+            return Some(format!(
+                "a list in a patch replaces the whole list, so change properties by name: {} renames `{old}`, and {} drops it",
+                json!({"properties": by_name}),
+                with(Value::Null)
+            ));
+        }
+        let keep = if by_name.is_empty() {
+            String::new()
+        } else {
+            format!("{} keeps the others, ", json!({"properties": by_name}))
+        };
+        Some(format!(
+            "a list in a patch replaces the whole list, so change properties by name: {keep}{} drops one, and {} renames it",
+            with(Value::Null),
+            with(json!({"name": "<NEW>"}))
+        ))
+    }
+}
+
+/// The hint for values that cannot get their new type.
+pub(in crate::commands) const HINT_FOR_TYPES: &str =
+    "correct the values, or give the property a type that fits them";
+
+fn vector_words(name: &str) -> String {
+    match name {
+        "" => "the unnamed vector".to_owned(),
+        name => format!("vector `{name}`"),
+    }
+}
+
+fn find<'a>(all: &'a [PropertyType], name: &str) -> Option<&'a PropertyType> {
+    all.iter()
+        .find(|it| stored_name(&it.name) == stored_name(name))
+}
+
+fn changes(source: &[PropertyType], target: &[PropertyType], patch: ByName<'_>) -> PropertyChanges {
+    let mut all = PropertyChanges::new();
+    for old in source {
+        let Some(name) = patch.new_name(&old.name) else {
+            all.insert(old.name.clone(), PropertyChange::Dropped);
+            continue;
+        };
+        let (mut new_type, mut members) = (None, PropertyChanges::new());
+        if let Some(new) = find(target, &name) {
+            members = changes(&old.nested, &new.nested, patch.nested(&old.name));
+            let is_same = (&old.data_type, old.is_list) == (&new.data_type, new.is_list);
+            new_type = (!is_same && !new.is_reference()).then(|| new.clone());
+        }
+        if name != old.name || new_type.is_some() || !members.is_empty() {
+            all.entry(name.clone()).or_insert(PropertyChange::Displaced);
+            all.insert(
+                old.name.clone(),
+                PropertyChange::Kept {
+                    name,
+                    new_type,
+                    members,
+                },
+            );
+        }
+    }
+    all
+}
+
+/// The paths of the properties of `source` that `target` lacks, although the patch neither drops nor renames them.
+pub(in crate::commands) fn omitted(
+    source: &[PropertyType],
+    target: &[PropertyType],
+    patch: ByName<'_>,
+) -> Vec<String> {
+    let mut all = Vec::new();
+    for old in source {
+        match patch.new_name(&old.name).map(|name| find(target, &name)) {
+            Some(Some(new)) if new.data_type == DataType::Object => {
+                let inner = omitted(&old.nested, &new.nested, patch.nested(&old.name));
+                all.extend(inner.iter().map(|path| format!("{}.{path}", new.name)));
+            }
+            Some(None) => all.push(old.name.clone()),
+            _ => {}
+        }
+    }
+    all
+}
+
+fn describe(
+    changes: &PropertyChanges,
+    within: &str,
+    converted: &mut Vec<String>,
+    dropped: &mut Vec<String>,
+) {
+    for (old, change) in changes {
+        let path = format!("{within}{old}");
+        match change {
+            PropertyChange::Dropped => dropped.push(format!("property `{path}`")),
+            PropertyChange::Displaced => {}
+            PropertyChange::Kept {
+                name,
+                new_type,
+                members,
+            } => {
+                let new_name = (name != old).then(|| format!("is renamed to `{name}`"));
+                let new_type = new_type
+                    .as_ref()
+                    .map(|it| format!("becomes {}", it.type_name()));
+                let what = Vec::from_iter(new_name.into_iter().chain(new_type));
+                converted
+                    .extend((!what.is_empty()).then(|| format!("`{path}` {}", what.join(" and "))));
+                describe(members, &format!("{path}."), converted, dropped);
+            }
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! Refuses a changed definition that the server would refuse or ignore, so that a dry run ends like the real one.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::commands::receiver::patch::{fits, refusal, type_of};
+use crate::commands::receiver::vectorizer::Vectorizer;
+use crate::error::Result;
+use crate::model::{DataType, Definition, PropertyType, closest, stored_name};
+
+const TYPES: [&str; 10] = [
+    "text",
+    "int",
+    "number",
+    "boolean",
+    "date",
+    "uuid",
+    "blob",
+    "geoCoordinates",
+    "phoneNumber",
+    "object",
+];
+const TOKENIZATIONS: [&str; 9] = [
+    "word",
+    "lowercase",
+    "whitespace",
+    "field",
+    "trigram",
+    "gse",
+    "gse_ch",
+    "kagome_ja",
+    "kagome_kr",
+];
+const DISTANCES: [&str; 5] = ["cosine", "dot", "l2-squared", "manhattan", "hamming"];
+const INDEX_TYPES: [&str; 5] = ["hnsw", "flat", "dynamic", "hfresh", "none"];
+const RESERVED: [&str; 3] = ["id", "_id", "_additional"];
+
+/// Checks what a patch has made of the definition of the `source`.
+pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
+    patched.check_type_lists()?;
+    let class = patched.value()?;
+    if !class["properties"].is_null() && !class["properties"].is_array() {
+        let hint = "write a list of properties, or an object with changes by name";
+        return Err(refusal(
+            "in the patch, `properties` is neither a list nor an object",
+            hint,
+        ));
+    }
+    if patch.get("properties").is_some() {
+        check_properties(&class["properties"], "")?;
+    }
+    for (name, vector) in class["vectorConfig"].as_object().into_iter().flatten() {
+        if source["vectorConfig"][name].is_null() && vector["vectorizer"].is_null() {
+            let new = r#"a new vector needs one, such as {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"}"#;
+            let known = source["vectorConfig"].as_object().into_iter().flatten();
+            let hint = match closest(name, known.map(|it| it.0.as_str())) {
+                Some(meant) => format!("did you mean `{meant}`? ({new})"),
+                None => new.to_owned(),
+            };
+            return Err(refusal(
+                format!(
+                    "the source has no vector `{name}`, and the patch gives it no `vectorizer`"
+                ),
+                hint,
+            ));
+        }
+    }
+    let named = patch["vectorConfig"].as_object().into_iter().flatten();
+    named
+        .map(|it| it.1)
+        .chain([patch])
+        .try_for_each(check_index)?;
+    check_members(source, patch)?;
+    check_modules(source, patch, patched)
+}
+
+/// With an unknown distance, the server records the collection and then cannot open it (1.39).
+fn check_index(vector: &Value) -> Result<()> {
+    let settings = &vector["vectorIndexConfig"];
+    for index in [settings, &settings["hnsw"], &settings["flat"]] {
+        if let Some(name) = index["distance"]
+            .as_str()
+            .filter(|it| !it.is_empty() && !DISTANCES.contains(it))
+        {
+            let message = format!("in the patch, the distance `{name}` does not exist");
+            return Err(refusal(
+                message,
+                format!("choose one of {}", DISTANCES.join(", ")),
+            ));
+        }
+    }
+    // Any name that is not similar may be a type of a newer server.
+    if let Some(name) = vector["vectorIndexType"]
+        .as_str()
+        .filter(|it| !INDEX_TYPES.contains(it))
+        && let Some(meant) = closest(name, INDEX_TYPES)
+    {
+        let message = format!("in the patch, the index type `{name}` does not exist");
+        return Err(refusal(message, format!("did you mean `{meant}`?")));
+    }
+    Ok(())
+}
+
+/// Refuses the name of a property or a vector where a setting of the collection belongs.
+fn check_members(source: &Value, patch: &Value) -> Result<()> {
+    let members = patch.as_object().into_iter().flatten();
+    for (name, change) in members.filter(|it| {
+        source[it.0].is_null()
+            && !["description", "properties", "vectorizer"].contains(&it.0.as_str())
+    }) {
+        let mut properties = source["properties"].as_array().into_iter().flatten();
+        let place = match properties.any(|it| it["name"] == **name) {
+            true => "properties",
+            false if !source["vectorConfig"][name].is_null() => "vectorConfig",
+            false => continue,
+        };
+        let message = format!("in the patch, `{name}` is not a setting of a collection");
+        return Err(refusal(
+            message,
+            format!("use the patch {}", json!({place: {name: change}})),
+        ));
+    }
+    Ok(())
+}
+
+/// A named vector has the settings of its module with it, and ignores those of the collection.
+fn check_modules(source: &Value, patch: &Value, patched: &Definition) -> Result<()> {
+    let (all, class) = (Vectorizer::all(patched)?, patched.value()?);
+    for (module, settings) in patch["moduleConfig"].as_object().into_iter().flatten() {
+        let is_changed = class["moduleConfig"][module] != source["moduleConfig"][module];
+        let users = Vec::from_iter(all.iter().filter(|it| it.module == *module));
+        let is_ignored = users.iter().all(|it| !it.vector.is_empty());
+        if settings.is_null() || !is_changed || !is_ignored {
+            continue;
+        }
+        if users.is_empty() && !module.contains("2vec") {
+            continue;
+        }
+        let vectorizer = json!({"vectorizer": {module: settings}});
+        let mut named = Vec::from_iter(users.iter().map(|it| it.vector.clone()));
+        if named.is_empty() && class["vectorIndexType"].is_null() {
+            named = patched.vectors()?.named;
+        }
+        let hint = if named.is_empty() {
+            format!("add \"vectorizer\": \"{module}\" to the patch")
+        } else {
+            let named = Value::from_iter(named.into_iter().map(|name| (name, vectorizer.clone())));
+            format!(
+                "a named vector has its own settings; use the patch {}",
+                json!({"vectorConfig": named})
+            )
+        };
+        return Err(refusal(
+            format!("the patch changes `moduleConfig.{module}`, which no vector uses"),
+            hint,
+        ));
+    }
+    Ok(())
+}
+
+fn check_properties(list: &Value, within: &str) -> Result<()> {
+    let mut names = BTreeSet::new();
+    for property in list.as_array().into_iter().flatten() {
+        let name = property["name"].as_str().unwrap_or_default();
+        let path = format!("{within}{name}");
+        let is_part = |it: char| it.is_ascii_alphanumeric() || it == '_';
+        let is_valid =
+            name.starts_with(|it: char| !it.is_ascii_digit()) && name.chars().all(is_part);
+        if !is_valid || within.is_empty() && RESERVED.contains(&stored_name(name).as_str()) {
+            return Err(refusal(
+                format!("in the patch, `{path}` is not a valid name of a property"),
+                "use letters, digits and `_`, and no digit first; `id`, `_id` and `_additional` are reserved",
+            ));
+        }
+        if !names.insert(name.to_lowercase()) {
+            return Err(refusal(
+                format!("after the patch, two properties are called `{path}`"),
+                "choose another name, or drop the other property with null",
+            ));
+        }
+        let Some(kind) = type_of(property) else {
+            return Err(refusal(
+                format!("in the patch, `{path}` has no `dataType`"),
+                format!(
+                    "a list replaces all properties; to change one, use the form {}",
+                    json!({"properties": {name: without_name(property)}})
+                ),
+            ));
+        };
+        check_settings(&path, property, &kind)?;
+        check_properties(&property["nestedProperties"], &format!("{path}."))?;
+    }
+    Ok(())
+}
+
+pub(super) fn without_name(property: &Value) -> Value {
+    let settings = property.as_object().into_iter().flatten();
+    settings
+        .filter(|it| it.0 != "name")
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect()
+}
+
+fn check_settings(path: &str, property: &Value, kind: &PropertyType) -> Result<()> {
+    if let DataType::Other(name) = &kind.data_type {
+        let meant = match name.as_str() {
+            "integer" | "long" => Some("int"),
+            "float" | "double" => Some("number"),
+            "bool" => Some("boolean"),
+            "datetime" | "timestamp" => Some("date"),
+            "str" => Some("text"),
+            // Any other name may be a type of a newer server.
+            name => closest(name, TYPES),
+        };
+        if let Some(meant) = meant {
+            let message = format!("in the patch, the type `{name}` of `{path}` does not exist");
+            return Err(refusal(message, format!("did you mean `{meant}`?")));
+        }
+    }
+    for (name, value) in property.as_object().into_iter().flatten() {
+        if name.starts_with("index") && !value.is_boolean() && !value.is_null() {
+            let message = format!("in the patch, `{name}` of `{path}` is {value}");
+            return Err(refusal(message, "write true or false, without quotes"));
+        }
+        let is_off = value.is_null() || *value == false || *value == "" || *value == json!([]);
+        if !is_off && !fits(name, kind) {
+            return Err(refusal(
+                format!(
+                    "`{path}` has the type {}, which cannot have `{name}`",
+                    kind.type_name()
+                ),
+                format!("remove `{name}` from `{path}` in the patch"),
+            ));
+        }
+    }
+    if kind.data_type == DataType::Object && property["nestedProperties"][0].is_null() {
+        return Err(refusal(
+            format!("after the patch, the object `{path}` has no nested properties"),
+            format!("declare them in `nestedProperties`, or drop `{path}` with null"),
+        ));
+    }
+    if let Some(name) = property["tokenization"]
+        .as_str()
+        .filter(|it| !TOKENIZATIONS.contains(it))
+        && let Some(meant) =
+            closest(name, TOKENIZATIONS).or(matches!(name, "keyword" | "none").then_some("field"))
+        && !name.starts_with("gse_")
+        && !name.starts_with("kagome_")
+    {
+        let message = format!("in the patch, the tokenization `{name}` of `{path}` does not exist");
+        return Err(refusal(message, format!("did you mean `{meant}`?")));
+    }
+    Ok(())
+}

@@ -1,0 +1,330 @@
+//! The module that computes a vector: its settings, the properties that it reads, and what a new module inherits.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::commands::receiver::patch::{names_properties, refusal};
+use crate::error::Result;
+use crate::model::{DataType, Definition, PropertyType, set_member};
+
+/// True for a module that computes a vector from the references of an object at every write. It calls no service.
+pub(in crate::commands) fn reads_references(module: &str) -> bool {
+    module.starts_with("ref2vec")
+}
+
+/// A module that computes a vector from the properties of an object.
+pub(super) struct Vectorizer {
+    /// Empty for the unnamed vector.
+    pub vector: String,
+    pub module: String,
+    pub settings: Value,
+    /// All properties of the collection.
+    properties: Vec<Value>,
+}
+
+impl Vectorizer {
+    pub fn all(definition: &Definition) -> Result<Vec<Self>> {
+        let (mut all, class) = (definition.vectorizers()?, definition.value()?);
+        all.retain(|(_, module)| !reads_references(module));
+        let one = |(vector, module): (String, String)| Vectorizer {
+            settings: path_of(&vector, &module)
+                .iter()
+                .fold(&class, |it, name| &it[*name])
+                .clone(),
+            properties: class["properties"].as_array().cloned().unwrap_or_default(),
+            vector,
+            module,
+        };
+        Ok(all.into_iter().map(one).collect())
+    }
+
+    pub fn of(definition: &Definition, vector: &str) -> Result<Option<Self>> {
+        Ok(Vectorizer::all(definition)?
+            .into_iter()
+            .find(|it| it.vector == vector))
+    }
+
+    fn property(&self, name: &str) -> Option<&Value> {
+        self.properties.iter().find(|it| it["name"] == name)
+    }
+
+    /// A setting of this module for one property.
+    fn setting_of(&self, property: &str, setting: &str) -> &Value {
+        self.property(property).map_or(&Value::Null, |it| {
+            &it["moduleConfig"][&self.module][setting]
+        })
+    }
+
+    /// The properties that its settings list. They are read whatever their own settings say.
+    fn listed(&self) -> BTreeSet<&str> {
+        let settings = self.settings.as_object().into_iter().flatten();
+        let lists = settings
+            .filter(|it| names_properties(it.0))
+            .filter_map(|it| it.1.as_array());
+        lists.flatten().filter_map(Value::as_str).collect()
+    }
+
+    /// The properties whose values are sent to the service of the module (1.39).
+    pub fn inputs(&self) -> BTreeSet<String> {
+        let listed = self.listed();
+        let is_read = |property: &&Value| {
+            let name = property["name"].as_str().unwrap_or_default();
+            let data_type = property["dataType"][0].as_str().unwrap_or_default();
+            let is_text = PropertyType::new(name, data_type).data_type == DataType::Text;
+            listed.contains(name) || listed.is_empty() && is_text && !self.skips(name)
+        };
+        let read = self.properties.iter().filter(is_read);
+        read.filter_map(|it| Some(it["name"].as_str()?.to_owned()))
+            .collect()
+    }
+
+    /// True if the settings keep this property from the service, whatever its type.
+    pub fn skips(&self, property: &str) -> bool {
+        let listed = self.listed();
+        if listed.is_empty() {
+            return *self.setting_of(property, "skip") == true;
+        }
+        self.property(property).is_some() && !listed.contains(property)
+    }
+
+    /// True if both have the same module. One module has two names.
+    pub fn has_module_of(&self, other: &Vectorizer) -> bool {
+        let [one, two] = [self, other].map(|it| it.module.replace("-palm", "-google"));
+        one == two
+    }
+
+    /// The first difference in the settings that gives other vectors. With `has_defaults`, a server has completed the
+    /// `new` ones.
+    pub fn change_to(&self, new: &Vectorizer, has_defaults: bool) -> Option<String> {
+        if !self.has_module_of(new) {
+            return Some(format!("from `{}` to `{}`", self.module, new.module));
+        }
+        let both = [self, new].map(|it| it.settings.as_object());
+        let mut settings = both.into_iter().flatten().flatten();
+        settings.find_map(|(name, _)| {
+            let (old, new) = (&self.settings[name], &new.settings[name]);
+            let differs = old != new && !(has_defaults && old.is_null());
+            let shapes = shapes_vectors(name)
+                || name == "vectorizeClassName" && !old.is_null() && !new.is_null();
+            (differs && shapes).then(|| format!("`{name}` from {old} to {new}"))
+        })
+    }
+
+    /// How the text of an object changes if `new` reads these `inputs`. A property that the source lacks has no values.
+    pub fn change_of_inputs(
+        &self,
+        new: &Vectorizer,
+        mut inputs: BTreeSet<String>,
+    ) -> Option<String> {
+        let old = self.inputs();
+        inputs.retain(|name| self.property(name).is_some());
+        if old != inputs {
+            return Some(format!(
+                "it reads {} instead of {}",
+                listed(&inputs),
+                listed(&old)
+            ));
+        }
+        let has_name =
+            |it: &Vectorizer, name: &str| *it.setting_of(name, "vectorizePropertyName") == true;
+        let changed = old
+            .iter()
+            .find(|name| has_name(self, name) != has_name(new, name));
+        changed.map(|name| format!("`vectorizePropertyName` of `{name}`"))
+    }
+}
+
+/// The names of properties, for a sentence.
+pub(super) fn listed(names: &BTreeSet<String>) -> String {
+    if names.is_empty() {
+        return "no property".to_owned();
+    }
+    Vec::from_iter(names.iter().map(|name| format!("`{name}`"))).join(", ")
+}
+
+/// Where a definition has the settings of the module of a vector.
+fn path_of<'a>(vector: &'a str, module: &'a str) -> Vec<&'a str> {
+    match vector {
+        "" => vec!["moduleConfig", module],
+        _ => vec!["vectorConfig", vector, "vectorizer", module],
+    }
+}
+
+/// True for the settings that choose a model or its input, unlike an address or an account (modules of 1.39).
+fn shapes_vectors(setting: &str) -> bool {
+    const OTHERS: [&str; 7] = [
+        "deploymentId",
+        "dimensions",
+        "instruction",
+        "poolingStrategy",
+        "properties",
+        "taskType",
+        "weights",
+    ];
+    let is_model = setting.starts_with("model") || setting.ends_with("Model");
+    is_model && setting != "waitForModel"
+        || setting.ends_with("Fields")
+        || OTHERS.contains(&setting)
+}
+
+/// Lets each new or changed vectorizer of `target` read no more than those of the `source` did, unless its definition
+/// says so explicitly. Removes the settings of the modules that are gone, which the server would refuse.
+pub(in crate::commands) fn inherit(source: &Definition, target: &Definition) -> Result<Definition> {
+    let (old, mut class) = (Vectorizer::all(source)?, target.value()?);
+    // A patch that names a new module for a named vector leaves the old one beside it.
+    for it in &old {
+        let modules = class.pointer_mut(&format!("/vectorConfig/{}/vectorizer", it.vector));
+        if let Some(modules) = modules
+            .and_then(Value::as_object_mut)
+            .filter(|all| all.len() > 1)
+        {
+            modules.remove(&it.module);
+        }
+    }
+    for (name, vector) in class["vectorConfig"]
+        .clone()
+        .as_object()
+        .into_iter()
+        .flatten()
+    {
+        if let Some(mut modules) = vector["vectorizer"]
+            .as_object()
+            .filter(|it| it.len() > 1)
+            .cloned()
+        {
+            modules.remove("none");
+            set_member(
+                &mut class,
+                &["vectorConfig", name, "vectorizer"],
+                modules.into(),
+            )?;
+        }
+    }
+    let new = Vectorizer::all(&Definition::parse(class.to_string())?)?;
+    for it in &new {
+        let replaces = |old: &&Vectorizer| old.vector == it.vector;
+        let is_renamed =
+            |old: &&Vectorizer| new.len() == 1 && old.vector.is_empty() != it.vector.is_empty();
+        let earlier = old
+            .iter()
+            .find(replaces)
+            .or_else(|| old.iter().find(is_renamed).filter(|_| old.len() == 1));
+        inherit_one(&mut class, it, earlier, &old)?;
+    }
+    for it in &old {
+        let has_unnamed = new
+            .iter()
+            .any(|new| new.module == it.module && new.vector.is_empty());
+        if it.vector.is_empty() && !has_unnamed {
+            remove_module(&mut class, &it.module);
+        }
+        if new.iter().all(|new| new.module != it.module) {
+            let properties = class.get_mut("properties").and_then(Value::as_array_mut);
+            properties
+                .into_iter()
+                .flatten()
+                .for_each(|property| remove_module(property, &it.module));
+        }
+    }
+    if class == target.value()? {
+        return Ok(target.clone());
+    }
+    Definition::parse(class.to_string())
+}
+
+/// `earlier` is the vectorizer that `new` replaces, one of `all` in the source.
+fn inherit_one(
+    class: &mut Value,
+    new: &Vectorizer,
+    earlier: Option<&Vectorizer>,
+    all: &[Vectorizer],
+) -> Result<()> {
+    let is_moved = |it: &&Vectorizer| it.module != new.module || it.vector != new.vector;
+    let successor_of = earlier.filter(is_moved);
+    if earlier.is_some_and(|it| successor_of.is_none() && it.settings == new.settings) {
+        return Ok(());
+    }
+    if let Some(earlier) = successor_of.filter(|_| new.module.starts_with("text2")) {
+        for name in ["properties", "vectorizeClassName"] {
+            if new.settings[name].is_null() && !earlier.settings[name].is_null() {
+                let path = [path_of(&new.vector, &new.module), vec![name]].concat();
+                set_member(class, &path, earlier.settings[name].clone())?;
+            }
+        }
+    }
+    let path = path_of(&new.vector, &new.module);
+    let has_list = !new.listed().is_empty()
+        || path.iter().fold(&*class, |it, name| &it[*name])["properties"].is_array();
+    // The settings of a property hold for all vectors of a module, so a further one gets a list of its own.
+    let takes_list = earlier.is_none() && all.iter().any(|it| it.module == new.module);
+    let (mut read, mut withholds) = (new.inputs(), false);
+    let properties = class.get_mut("properties").and_then(Value::as_array_mut);
+    for property in properties.into_iter().flatten() {
+        let name = property["name"].as_str().unwrap_or_default().to_owned();
+        // The patch may have changed the settings of the old module.
+        let is_on = |old: &Vectorizer, setting: &str| {
+            let own = &property["moduleConfig"][&old.module][setting];
+            *(if own.is_null() {
+                old.setting_of(&name, setting)
+            } else {
+                own
+            }) == true
+        };
+        let skips = |old: &Vectorizer| {
+            if old.listed().is_empty() {
+                is_on(old, "skip")
+            } else {
+                old.skips(&name)
+            }
+        };
+        let is_skipped = match earlier {
+            Some(old) if successor_of.is_none() => is_on(old, "skip"),
+            Some(old) => skips(old),
+            None => !all.is_empty() && all.iter().all(skips),
+        };
+        let has_name = earlier.is_some_and(|old| is_on(old, "vectorizePropertyName"));
+        // The server has added `"skip": false` for the old modules, so that is no wish of the user.
+        let is_default = all
+            .iter()
+            .any(|it| it.module == new.module && *it.setting_of(&name, "skip") == false);
+        let is_asked_for = *new.setting_of(&name, "skip") == false && !is_default;
+        let is_skipped = is_skipped && !is_asked_for && !has_list;
+        withholds |= is_skipped && read.remove(&name);
+        for (setting, is_inherited) in [("skip", is_skipped), ("vectorizePropertyName", has_name)] {
+            let is_open = setting == "skip" || new.setting_of(&name, setting).is_null();
+            if is_inherited && is_open && !takes_list {
+                set_member(
+                    property,
+                    &["moduleConfig", &new.module, setting],
+                    json!(true),
+                )?;
+            }
+        }
+    }
+    if !takes_list || !withholds {
+        return Ok(());
+    }
+    if read.is_empty() {
+        let message = format!(
+            "the vectorizers of the source skip every property that vector `{}` could read",
+            new.vector
+        );
+        return Err(refusal(
+            message,
+            "list its source properties in the setting `properties` of its vectorizer",
+        ));
+    }
+    set_member(class, &[path, vec!["properties"]].concat(), json!(read))
+}
+
+/// Removes the settings of a module from a collection or a property.
+fn remove_module(owner: &mut Value, module: &str) {
+    let Some(owner) = owner.as_object_mut() else {
+        return;
+    };
+    let modules = owner.get_mut("moduleConfig").and_then(Value::as_object_mut);
+    if modules.is_some_and(|all| all.remove(module).is_some() && all.is_empty()) {
+        owner.remove("moduleConfig");
+    }
+}

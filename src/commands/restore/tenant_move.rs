@@ -1,0 +1,59 @@
+//! One tenant of an archive under another name, or as a collection without tenants.
+
+use crate::archive::Archive;
+use crate::commands::live::lookup;
+use crate::commands::request::RestoreOptions;
+use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::error::{Error, Kind, Result};
+use crate::model::Tenant;
+use crate::pipe::{Selection, TenantMove};
+
+/// The archive with only the tenant that the request moves, if it moves one.
+pub(super) fn moved(request: &RestoreOptions, archive: Archive) -> Result<Archive> {
+    let (definition, name) = (
+        archive.last_definition(),
+        request.reading.tenant_for_all.as_deref(),
+    );
+    if name.is_none() && !request.reshape.removes_tenants() {
+        return Ok(archive);
+    }
+    // The objects of another program's file may lack the tenants that its definition has, and the reverse.
+    if !archive.is_ours() {
+        let to = Tenant::named(name.unwrap_or_default());
+        return Ok(match TenantMove::only_one(&request.tenants) {
+            Some(from) if from != to => archive.moved(TenantMove { from, to }),
+            _ => archive,
+        });
+    }
+    if !definition.has_tenants()? {
+        return Ok(archive);
+    }
+    let moved = TenantMove::of(definition, &request.tenants, name)?;
+    let names = archive.tenants().iter().map(|tenant| tenant.name.as_str());
+    lookup::matching(
+        &request.tenants,
+        names,
+        archive.header().collection.as_str(),
+    )?;
+    if !archived_tenants(&archive, &Selection::default())?.contains(&moved.from) {
+        let message = format!(
+            "the archive lacks the objects of tenant `{}`, which was not active",
+            moved.from
+        );
+        return Err(Error::new(Kind::Incompatible, message)
+            .with_kept("nothing was written")
+            .with_hint("choose another archive from `elysiactl backups ls`"));
+    }
+    Ok(archive.moved(moved))
+}
+
+impl RestoreOptions {
+    /// The request for an archive that shows its moved tenant under the new name.
+    pub(super) fn for_shown_tenants(&self, archive: &Archive) -> RestoreOptions {
+        let mut request = self.clone();
+        if let Some(moved) = archive.tenant_move().filter(|it| it.from != Tenant::NONE) {
+            request.tenants = Vec::from_iter(moved.to.name().map(str::to_owned));
+        }
+        request
+    }
+}
