@@ -26,6 +26,7 @@ mod tenants;
 #[cfg(test)]
 pub(crate) mod tests;
 mod trailer;
+mod training;
 mod unfinished;
 mod verify;
 mod view;
@@ -52,6 +53,7 @@ pub use salvage::{Salvaged, salvage};
 pub(crate) use tenants::SKIPPED;
 pub use tenants::tenants_hash;
 pub use trailer::{Ending, Frame, Hex, Integrity, KeyText, TenantEntry, TenantState, Trailer};
+pub(crate) use training::Training;
 pub use unfinished::{UnfinishedArchive, short_name};
 pub use verify::{Verdict, verify};
 pub(crate) use workspace::{List, Workspace};

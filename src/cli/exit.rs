@@ -22,7 +22,7 @@ use crate::error::Error;
 /// | 10 | [`NOT_FOUND`](Self::NOT_FOUND) | not found |
 /// | 11 | [`LOCKED`](Self::LOCKED) | locked by another run |
 /// | 12 | [`UNAUTHORISED`](Self::UNAUTHORISED) | not authorised |
-/// | 13 | [`DIFFERENCE`](Self::DIFFERENCE) | verification found a difference |
+/// | 13 | [`DIFFERENCE`](Self::DIFFERENCE) | a verification or another check failed |
 /// | 14 | [`INCOMPATIBLE`](Self::INCOMPATIBLE) | incompatible version or schema |
 /// | 15 | [`DECLINED`](Self::DECLINED) | not confirmed at the prompt |
 /// | 130 | [`SECOND_INTERRUPT`](Self::SECOND_INTERRUPT) | second SIGINT |
@@ -57,7 +57,7 @@ impl ExitCode {
     pub const LOCKED: ExitCode = ExitCode(11);
     /// Not authorised.
     pub const UNAUTHORISED: ExitCode = ExitCode(12);
-    /// Verification found a difference.
+    /// A verification or another check failed.
     pub const DIFFERENCE: ExitCode = ExitCode(13);
     /// Incompatible version or schema.
     pub const INCOMPATIBLE: ExitCode = ExitCode(14);
@@ -98,7 +98,7 @@ impl ExitCode {
             ExitCode::NOT_FOUND => "not found",
             ExitCode::LOCKED => "locked by another run",
             ExitCode::UNAUTHORISED => "not authorised",
-            ExitCode::DIFFERENCE => "verification found a difference",
+            ExitCode::DIFFERENCE => "a verification or another check failed",
             ExitCode::INCOMPATIBLE => "incompatible version or schema",
             ExitCode::DECLINED => "not confirmed at the prompt",
             ExitCode::SECOND_INTERRUPT | ExitCode::SECOND_TERMINATE => "stopped by a second signal",

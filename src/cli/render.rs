@@ -185,6 +185,8 @@ pub(crate) fn render_result(
     let word = match summary.verdict {
         Verdict::Complete => paint.good("done:"),
         Verdict::Incomplete => paint.doubtful("incomplete:"),
+        // These also fail if no object differs.
+        Verdict::Different if matches!(kind, "drill" | "repair") => paint.bad("failed:"),
         Verdict::Different => paint.bad("difference found:"),
     };
     let mut parts = vec![counted(summary.tally.accepted, "object")];

@@ -28,7 +28,7 @@ pub use api::features::{Fitted, Loss, fit_to, version_numbers};
 pub use api::incarnation::{Incarnation, Recognise};
 pub use api::properties::PropertyRules;
 pub use api::quantization::declining_quantization;
-pub(crate) use api::schema::creatable_as_it_is;
+pub(crate) use api::schema::{Creatable, creatable_as_it_is};
 pub use api::schema::{
     SettingDifference, automation, creatable, definition_holds, definitions_match, dropped_vectors,
     unindexed_vectors, with_automation, without_default_vectorizer,
@@ -46,7 +46,9 @@ pub use http::secret::{usable_header_value, usable_key};
 pub(crate) use index::doubts::Doubts;
 pub(crate) use index::kinds::{Index, Indexes, VectorIndex};
 pub(crate) use index::mender::Mender;
+pub(crate) use index::outages::Uptime;
 pub(crate) use index::points::{Embedding, Points};
+pub(crate) use index::quantizers::Quantizers;
 pub(crate) use index::search::{Hit, Query};
 pub(crate) use index::state::ShardIndexes;
 pub use read::page::{ReadPlan, Wanted};

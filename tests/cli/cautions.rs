@@ -194,18 +194,6 @@ fn an_index_of_a_new_type_keeps_its_distance_and_a_shared_compression() {
 }
 
 #[test]
-fn a_clear_by_re_creation_warns_of_trained_compression() {
-    let schema = json!({"vectorIndexConfig": {"sq": {"enabled": true}}});
-    let world = restored(&plants(schema, &unnamed()));
-    for (method, warns) in [("by-id", false), ("auto", true)] {
-        let ended = world
-            .run(&format!("col clear Plant --force --method {method}"))
-            .with(0);
-        assert_eq!(has(&ended, "trained SQ compression"), warns, "{ended:#?}");
-    }
-}
-
-#[test]
 fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences() {
     let world = restored(&plants(json!({}), &unnamed()));
     let (store, id) = (world.store(), Uuid::from_u128(2001));

@@ -97,7 +97,10 @@ fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
         let ended = world.run(&check).with(13);
         assert_says(
             &ended,
-            &format!("searches by vector miss 10 objects: {}", before[0].id),
+            &format!(
+                "missing from the index: 10 objects by vector: {}",
+                before[0].id
+            ),
         );
         let check = check.replace(" Author", "");
         assert_says(&ended, &format!("`elysiactl {check} --repair --resume`"));

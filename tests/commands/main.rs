@@ -4,6 +4,7 @@ mod clear;
 mod diff;
 mod drill;
 mod identity;
+mod indexes;
 mod many;
 mod moves;
 mod nights;

@@ -13,12 +13,12 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, choose};
 use crate::cli::run::{Done, Run, unfinished};
 use crate::commands::request::{CheckOptions, Work};
-use crate::commands::{self, CheckReport, Outcome, SAME_COMMAND, Server, Session};
+use crate::commands::{self, CheckReport, Miss, Outcome, SAME_COMMAND, Server, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::job::Verdict;
-use crate::model::{Key, Selector};
+use crate::model::Selector;
 use crate::weaviate::Index;
 
 pub(super) async fn run(run: &Run, args: &CheckArgs) -> Result<Done> {
@@ -64,9 +64,9 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     for options in options(&session, &ends, args).await? {
         let name = options.collection.as_str();
         let (screen, is_json) = (&run.screen, run.line.output.json);
-        let on_miss = |key: &Key, index: &Index| {
+        let on_miss = |miss: &Miss| {
             if is_json {
-                screen.data_of("unfindable", String::new, miss_line(name, key, index))?;
+                screen.data_of("unfindable", String::new, miss_line(name, miss))?;
             }
             Ok(())
         };
@@ -74,7 +74,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
             Ok(report) => {
                 show(run, name, &report)?;
                 unfindable += report.unfindable;
-                damaged.extend((report.unfindable > 0).then(|| name.to_owned()));
+                damaged.extend((report.repairable > 0).then(|| name.to_owned()));
                 verdict = verdict.max(report.verdict());
             }
             Err(error) => outcomes.add(&*run.screen, name, Err(error)),
@@ -85,7 +85,11 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     }
     let outcome = if unfindable > 0 {
         let message = format!("searches miss {}", counted(unfindable, "stored object"));
-        let hint = format!("to repair the indexes, run `{SAME_COMMAND} --repair --resume`");
+        let hint = if damaged.is_empty() {
+            "the indexes have these objects, and a repair does not keep duplicates from cutting objects off".to_owned()
+        } else {
+            format!("to repair the indexes, run `{SAME_COMMAND} --repair --resume`")
+        };
         let error = run.with_same_command(Error::new(Kind::Difference, message).with_hint(hint));
         // A repair would ask for each healthy collection, too.
         let typed = Vec::from_iter(args.names.iter().map(|it| commands::quoted(it)));
@@ -121,13 +125,14 @@ async fn options(
     Ok(chosen.names.into_iter().map(options).collect())
 }
 
-fn miss_line(collection: &str, key: &Key, index: &Index) -> serde_json::Value {
-    let (index, name) = match index {
+fn miss_line(collection: &str, miss: &Miss) -> serde_json::Value {
+    let key = &miss.key;
+    let (index, name) = match &miss.index {
         Index::Vector(name) => ("vector", Some(name).filter(|it| !it.is_empty())),
         Index::Geo(name) => ("geo", Some(name)),
         Index::Ids => ("filter", None),
     };
-    json!({"collection": collection, "tenant": key.tenant.name(), "id": key.id.to_string(), "index": index, "name": name})
+    json!({"collection": collection, "tenant": key.tenant.name(), "id": key.id.to_string(), "index": index, "name": name, "is_indexed": miss.is_cut_off})
 }
 
 fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
@@ -136,6 +141,7 @@ fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
         "collection": name,
         "objects": report.objects,
         "objects_unfindable": report.unfindable,
+        "objects_missing_from_index": report.missing,
         "is_complete": report.is_complete(),
         "tenants_not_checked": Vec::from_iter(report.inactive.iter().chain(&report.closed)),
         "notes": notes,

@@ -6,7 +6,8 @@ use jiff::Timestamp;
 
 use crate::archive::encryption::Encryption;
 use crate::archive::{
-    Contents, Ending, Entries, Features, Format, Header, Opening, SinkOptions, UnfinishedArchive,
+    Contents, Ending, Entries, Features, Format, Header, Opening, SinkOptions, Training,
+    UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, twin_of};
 use crate::commands::backup::completeness::{notes, unlisted_objects};
@@ -17,6 +18,7 @@ use crate::commands::backup::stream::Stream;
 use crate::commands::backup::traits::TRAITS;
 use crate::commands::backup::{ARCHIVE_KEY, CLUSTER, FILLER, SERVER_VERSION};
 use crate::commands::live::identity::replicas;
+use crate::commands::live::quantizers;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::format::Codec;
@@ -229,6 +231,8 @@ impl Backup<'_> {
         }
         let census = census.unwrap_or_default();
         let mut notes = notes(job, facts, census, !self.selection.filters.is_empty());
+        let states = quantizers::recorded(&self.folder, &self.seen.live.name, &self.seen.chosen)?;
+        notes.extend(Training::of(states).notes());
         notes.extend(assurance);
         let tenants = facts
             .tenants

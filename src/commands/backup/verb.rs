@@ -6,6 +6,7 @@ use crate::commands::backup::job::Backup;
 use crate::commands::backup::stream::StreamSink;
 use crate::commands::compare::verify::stage;
 use crate::commands::live::identity::replicas;
+use crate::commands::live::quantizers;
 use crate::engine::{Ends, Verb};
 use crate::error::Result;
 use crate::job::{Job, Pass, Summary, Tally, Verdict};
@@ -42,6 +43,10 @@ impl Verb for Backup<'_> {
                 Box::pin(self.add_witnesses()).await?;
                 self.heal_replicas().await?;
                 Box::pin(self.list_recent_objects()).await?;
+                if !self.request.schema_only {
+                    let (live, tenants) = (&self.seen.live, &self.seen.chosen);
+                    Box::pin(quantizers::record(live, &self.folder, tenants)).await?;
+                }
                 if self.request.block_writes.is_some() {
                     self.write_block()
                         .warn_of_other_block(&self.session.context().policy)

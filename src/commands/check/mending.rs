@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::copy::RepairedStandby;
 use crate::commands::live::indexes::{IndexCheck, Miss, keys_of};
@@ -17,6 +18,7 @@ pub(super) struct Mending<'a> {
     pub standby: Option<RepairedStandby<'a>>,
     /// True if an earlier run may have ended between mending and flushing.
     pub follows_another: bool,
+    pub is_first_scan: AtomicBool,
 }
 
 impl Mending<'_> {
@@ -33,7 +35,8 @@ impl Mending<'_> {
         let keys = keys_of(&misses);
         let tenants: BTreeSet<Tenant> = keys.iter().map(|key| key.tenant.clone()).collect();
         self.announce(&keys).await?;
-        check.mend(&self.mender, misses).await?;
+        let is_first = self.is_first_scan.load(Ordering::Relaxed);
+        check.mend(&self.mender, misses, is_first).await?;
         self.resolve_doubts(check, &tenants).await?;
         check.drain_queue(&tenants).await?;
         check.look_again(&keys).await

@@ -17,7 +17,7 @@ pub(super) use repair::{cancel, repair};
 pub(crate) use report::CheckReport;
 use scan::{OnMiss, Scan, ScanPlan};
 
-/// Checks one collection, and calls `on_miss` for each object and each index that lacks it.
+/// Checks one collection, and calls `on_miss` for each object and each index in which searches miss it.
 pub(crate) fn check_indexes<'a>(
     session: &'a Session,
     server: &'a Server,

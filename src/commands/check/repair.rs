@@ -4,6 +4,7 @@
 //! needs no proof that the collection is that of the run before.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 
@@ -195,6 +196,7 @@ impl Operation for RepairOperation<'_> {
             folder: folder.clone(),
             standby: self.standby.take(),
             follows_another: self.follows_another,
+            is_first_scan: AtomicBool::new(true),
         };
         let verb = Repair {
             session,
@@ -259,15 +261,11 @@ impl Verb for Repair<'_> {
         let (mut mended, mut rounds) = (0, Rounds::default());
         // Mending can cut other objects off in a graph, so only a scan that mends nothing counts.
         let mut report = loop {
-            let scan = Scan::new(
-                self.session,
-                &self.plan,
-                Some(&self.mending),
-                &|_, _| Ok(()),
-            )?;
+            let scan = Scan::new(self.session, &self.plan, Some(&self.mending), &|_| Ok(()))?;
             let scan: Running<'_, CheckReport> = Box::pin(scan.run());
             let report = scan.await?;
             mended += report.mended;
+            self.mending.is_first_scan.store(false, Ordering::Relaxed);
             if report.mended == 0 || !rounds.converge(report.mended) {
                 break report;
             }
@@ -300,10 +298,10 @@ fn summary_of(report: &CheckReport) -> Summary {
         "this attempt has repaired {}",
         counted(report.mended, "object")
     )];
-    if report.unfindable > 0 {
+    if report.repairable > 0 {
         notes.push(format!(
             "{} could not be repaired; delete each by its id and write it again, or copy the collection to a new name; `col check --json` lists all ids",
-            counted(report.unfindable, "object")
+            counted(report.repairable, "object")
         ));
     }
     notes.extend(report.holes().take(LISTED).chain(report.notes()));

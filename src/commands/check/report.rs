@@ -1,8 +1,8 @@
 //! The result of a scan. Its size depends on the number of tenants, not on that of objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::commands::live::indexes::{Gaps, Miss, keys_of};
+use crate::commands::live::indexes::{Gaps, MISSING, Miss, UNREACHED, blame_duplicates, keys_of};
 use crate::count::{counted, some_of};
 use crate::job::Verdict;
 use crate::model::Tenant;
@@ -15,19 +15,26 @@ const FIRST_IDS: usize = 3;
 #[derive(Debug, Default)]
 pub(crate) struct CheckReport {
     pub objects: u64,
-    /// The objects that at least one index lacks.
+    /// The objects that searches miss in at least one index.
     pub unfindable: u64,
+    /// Those of them that are missing from an index. The others are only not reached.
+    pub missing: u64,
+    /// Those of them that duplicates do not explain.
+    pub repairable: u64,
+    /// The size of the largest group of equal vectors in a graph that has cut objects off.
+    duplicates: usize,
     pub mended: u64,
     /// The selected tenants that were not active at the start.
     pub inactive: Vec<String>,
     /// The tenants that were deleted or deactivated during the scan.
     pub closed: Vec<String>,
     pub(super) skips_inactive: bool,
-    holes: BTreeMap<(Tenant, Index), Holes>,
+    /// By tenant, index, and whether the objects are only cut off.
+    holes: BTreeMap<(Tenant, Index, bool), Holes>,
     gaps: Gaps,
 }
 
-/// The objects of one tenant that one index lacks.
+/// The objects of one tenant that searches miss in one index.
 #[derive(Debug, Default)]
 struct Holes {
     count: u64,
@@ -37,10 +44,24 @@ struct Holes {
 impl CheckReport {
     pub(super) fn add_misses(&mut self, misses: &[Miss]) {
         self.unfindable += keys_of(misses).len() as u64;
-        for Miss { key, index, .. } in misses {
+        let count = |is_counted: fn(&Miss) -> bool| {
+            let counted = misses.iter().filter(|it| is_counted(it));
+            BTreeSet::from_iter(counted.map(|it| &it.key)).len() as u64
+        };
+        self.missing += count(|it| !it.is_cut_off);
+        self.repairable += count(Miss::is_worth_repeating);
+        for Miss {
+            key,
+            index,
+            is_cut_off,
+            duplicates,
+            ..
+        } in misses
+        {
+            self.duplicates = self.duplicates.max(*duplicates);
             let holes = self
                 .holes
-                .entry((key.tenant.clone(), index.clone()))
+                .entry((key.tenant.clone(), index.clone(), *is_cut_off))
                 .or_default();
             holes.count += 1;
             if holes.first_ids.len() < FIRST_IDS {
@@ -68,25 +89,28 @@ impl CheckReport {
         }
     }
 
-    /// One line for each tenant and index that lacks objects.
+    /// One line for each tenant, index and finding.
     pub fn holes(&self) -> impl Iterator<Item = String> {
-        self.holes.iter().map(|((tenant, index), holes)| {
-            let tenant = tenant.name().map(|name| format!(" of tenant `{name}`"));
-            let more = if holes.count > FIRST_IDS as u64 {
-                ", …"
-            } else {
-                ""
-            };
-            format!(
-                "searches by {index} miss {}{}: {}{more}",
-                counted(holes.count, "object"),
-                tenant.unwrap_or_default(),
-                holes.first_ids.join(", ")
-            )
-        })
+        self.holes
+            .iter()
+            .map(|((tenant, index, is_cut_off), holes)| {
+                let finding = if *is_cut_off { UNREACHED } else { MISSING };
+                let tenant = tenant.name().map(|name| format!(" of tenant `{name}`"));
+                let more = if holes.count > FIRST_IDS as u64 {
+                    ", …"
+                } else {
+                    ""
+                };
+                format!(
+                    "{finding}: {}{} by {index}: {}{more}",
+                    counted(holes.count, "object"),
+                    tenant.unwrap_or_default(),
+                    holes.first_ids.join(", ")
+                )
+            })
     }
 
-    /// What was not checked, one sentence each.
+    /// What was not checked, and what has cut objects off, one sentence each.
     pub fn notes(&self) -> Vec<String> {
         let Gaps {
             notes,
@@ -99,6 +123,7 @@ impl CheckReport {
             .chain(notes)
             .cloned()
             .collect();
+        all.extend((self.duplicates > 0).then(|| blame_duplicates(self.duplicates)));
         let names = |all: &[String]| some_of(&Vec::from_iter(all.iter().map(String::as_str)));
         if !self.inactive.is_empty() {
             let mut note = format!(

@@ -10,7 +10,7 @@ use crate::commands::check::mending::Mending;
 use crate::commands::check::report::CheckReport;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::indexes::{IndexCheck, keys_of};
+use crate::commands::live::indexes::{IndexCheck, Miss, keys_of};
 use crate::commands::live::lookup;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants;
@@ -19,15 +19,15 @@ use crate::commands::request::CheckOptions;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::model::{CollectionName, Definition, Key, Tenant};
-use crate::weaviate::{Client, Index, TenantStatus};
+use crate::weaviate::{Client, TenantStatus};
 
 /// The time that another program's batch may need between storing an object and indexing it.
 const GRACE: Duration = Duration::from_secs(30);
 /// The number of active tenants that are scanned together.
 const WINDOW: usize = 100;
 
-/// Receives an object and an index that lacks it.
-pub(crate) type OnMiss<'a> = &'a (dyn Fn(&Key, &Index) -> Result<()> + Sync);
+/// Receives each object with each index in which searches miss it.
+pub(crate) type OnMiss<'a> = &'a (dyn Fn(&Miss) -> Result<()> + Sync);
 
 /// The collection and its selected tenants, which are sorted.
 pub(super) struct ScanPlan {
@@ -181,7 +181,7 @@ impl<'a> Scan<'a> {
         let source = self.check.live.source(Fields::Keys, window.clone());
         let mut keys = Keys::of(&session.context().policy, &source);
         loop {
-            let found = Box::pin(self.check.next(&mut keys)).await?;
+            let found = Box::pin(self.check.next(&mut keys, &mut |_| Ok(()))).await?;
             let is_last = found.is_none();
             let mut misses = found.unwrap_or_default().misses;
             misses.retain(|it| Some(&it.key) > self.reported.as_ref());
@@ -198,7 +198,7 @@ impl<'a> Scan<'a> {
             }
             self.report.add_misses(&misses);
             for miss in misses {
-                (self.on_miss)(&miss.key, &miss.index)?;
+                (self.on_miss)(&miss)?;
                 self.reported = Some(miss.key);
             }
             if is_last {

@@ -1,25 +1,43 @@
-//! The compression that a collection loses when it is re-created.
-//!
-//! PQ and SQ are trained on the stored vectors. Without `ASYNC_INDEXING`, only an update of the definition trains them.
+//! A re-created collection loses its trained compression, and must not be trained on the first new objects.
 
-use serde_json::Value;
+use std::collections::BTreeSet;
 
+use crate::commands::live::handle::Handle;
+use crate::commands::live::quantizers::{how_to_train, look};
 use crate::error::Result;
-use crate::model::Definition;
+use crate::model::{Definition, Tenant};
+use crate::weaviate::{self, Creatable, Quantizers, creatable_as_it_is};
 
-/// A warning if a vector index of the collection has a compression that needs training.
-pub(super) fn lost_compression(definition: &Definition) -> Result<Option<String>> {
-    let (value, name) = (definition.value()?, definition.name()?);
-    let named = value["vectorConfig"].as_object().into_iter().flatten();
-    let vectors = named.map(|(_, vector)| vector).chain([&value]);
-    let indexes = vectors.map(|vector| &vector["vectorIndexConfig"]);
-    let indexes: Vec<&Value> = indexes.flat_map(|it| [it, &it["hnsw"]]).collect();
-    let is_used = |kind: &&str| indexes.iter().any(|index| index[*kind]["enabled"] == true);
-    let used: Vec<&str> = ["pq", "sq"].into_iter().filter(is_used).collect();
-    Ok((!used.is_empty()).then(|| {
-        format!(
-            "`{name}` loses its trained {} compression when it is re-created, and new vectors need their full memory until it is trained again; --method by-id keeps it",
-            used.join(" and ").to_uppercase()
-        )
-    }))
+/// How a collection is re-created. With a quantizer, it gets its settings for tenants at once: applications may have written
+/// by the time of a later update.
+pub(super) fn creatable(definition: &Definition) -> Result<Creatable> {
+    match Quantizers::of(definition)? {
+        Some(_) => creatable_as_it_is(definition),
+        None => weaviate::creatable(definition),
+    }
+}
+
+/// A warning, unless the collection is known to have nothing trained.
+pub(super) async fn lost_compression(live: &Handle) -> Result<Option<String>> {
+    let Some(quantizers) = Quantizers::of(&live.definition)? else {
+        return Ok(None);
+    };
+    let (name, mut tenants) = (&live.name, BTreeSet::from([Tenant::NONE]));
+    if live.definition.has_tenants()? {
+        let listed = live.server().tenants(name).await?;
+        tenants = listed.iter().map(|it| Tenant::named(&it.name)).collect();
+    }
+    let ask = || Box::pin(look(live, &tenants));
+    let states = live.policy.run("ask for the state of the indexes", ask);
+    let states = BTreeSet::from_iter(states.await?.into_values());
+    let loses = match (states.contains(&Some(true)), states.contains(&None)) {
+        (true, _) => "loses its",
+        (false, true) => "loses any",
+        (false, false) => return Ok(None),
+    };
+    Ok(Some(format!(
+        "`{name}` {loses} trained {} compression when it is re-created, and new vectors need their full memory; --method by-id keeps it; otherwise, {}",
+        quantizers.names(),
+        how_to_train(name)
+    )))
 }

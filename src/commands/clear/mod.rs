@@ -176,7 +176,8 @@ impl Operation for ClearOperation<'_> {
                 if plan.method == ClearMethod::Recreate
                     && !self.request.delete_schema
                     && plan.found.is_there
-                    && let Some(warning) = compression::lost_compression(&plan.found.definition)?
+                    && let Some(warning) =
+                        Box::pin(compression::lost_compression(&plan.live)).await?
                 {
                     self.session.warn(&warning);
                 }

@@ -174,6 +174,9 @@ impl CollectionPlan {
             record::check(session, request, [&ends.source, &ends.target])?;
         }
         let (mut aliased, mut cautions) = (None, wanted.cautions.clone());
+        if !is_standby {
+            cautions.extend(request.rules().new_times(&wanted.definition)?);
+        }
         if let Some(name) = &request.switch_alias {
             aliased = alias::look_up(session, &ends.target, name).await?;
         }

@@ -107,6 +107,7 @@ pub(super) struct Member<'a> {
 impl Member<'_> {
     /// Creates the target, or checks the one to merge into.
     pub async fn create(&self) -> Result<Created> {
+        Box::pin(self.record_training()).await?;
         let made = self.target.make().await?;
         let mut removed = BTreeSet::new();
         if is_reshaped(&self.target.folder.state()?) {

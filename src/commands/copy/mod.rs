@@ -22,6 +22,7 @@ mod source;
 mod sync;
 mod tenant_move;
 mod tenants;
+mod training;
 mod verb;
 
 use std::sync::atomic::AtomicBool;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
+use crate::archive::Training;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::member::Member;
 use crate::commands::copy::migration::batch::Copier;
@@ -152,6 +153,13 @@ impl Writer for CopiedObjects<'_> {
 
     fn is_alone(&self) -> bool {
         self.facts.cut_over_done().is_none() && self.facts.is_switched().is_none()
+    }
+
+    fn training(&self) -> Result<Option<Training>> {
+        if !self.is_alone() {
+            return Ok(None);
+        }
+        self.member.source_training(self.facts)?().map(Some)
     }
 
     fn catches_up(&self) -> bool {

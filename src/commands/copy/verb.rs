@@ -311,6 +311,7 @@ impl Verb for Copy<'_> {
             for (member, facts) in &open {
                 let opened = member.object_ends(job, facts).await;
                 let (source, sink) = opened.map_err(|error| error.of_member(member.number))?;
+                let sink = member.training(sink, job, facts)?;
                 let sink = ActivatingSink::new(sink, vec![member.target.inactive.clone()]);
                 ends.push((member.number, (source, sink)));
             }

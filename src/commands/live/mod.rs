@@ -8,6 +8,7 @@ pub(super) mod indexes;
 pub(super) mod lookup;
 pub(super) mod obligations;
 pub(super) mod permissions;
+pub(super) mod quantizers;
 pub(super) mod read_only;
 pub(super) mod server;
 pub(super) mod source;

@@ -9,7 +9,7 @@ use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::retry::Policy;
-use crate::weaviate::{Client, Collection, Meta, ShardIndexes, ShardState, TenantState};
+use crate::weaviate::{Client, Collection, Meta, ShardIndexes, ShardState, TenantState, Uptime};
 
 /// A client with the policy by which its requests are retried.
 pub(crate) struct ServerHandle<'a> {
@@ -75,6 +75,7 @@ retried! {
     "switch the alias": point_alias(alias: &str, name: &CollectionName) -> ();
     "find an object": has_object(name: &CollectionName, key: &Key) -> bool;
     "list the nodes": node_addresses() -> BTreeSet<String>;
+    "list the nodes": uptime() -> Option<Uptime>;
     "list the nodes": is_single_node() -> bool;
     "list the nodes": is_in_read_only_mode() -> bool;
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::live::indexes::{Gaps, Miss, keys_of};
+use crate::commands::live::indexes::{Gaps, MISSING, Miss, UNREACHED, blame_duplicates, keys_of};
 use crate::commands::receiver::Target;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -26,6 +26,8 @@ pub(super) struct Findability {
     pub absent: Absent,
     /// Objects that a graph does not lead to however often they are inserted. That is its recall.
     pub cut_off: u64,
+    /// The size of the largest group of equal vectors in a graph that has such objects.
+    pub duplicates: usize,
     /// Objects that were in doubt and could only be written again as they are.
     pub unmended: u64,
     /// The vectors for which the job has not waited; 0 if their number is unknown.
@@ -116,17 +118,19 @@ impl Target<'_> {
         } = found.unfindable
         {
             notes.push(format!(
-                "stored, but not found by searches: {}, such as {}; {check} lists them; delete them and write them again",
+                "{MISSING}: {}, such as {}; {check} lists them; delete them and write them again",
                 counted(count, "object"),
                 first.join(", ")
             ));
             verdict = Verdict::Different;
         }
+        if found.cut_off > 0 {
+            let cause =
+                (found.duplicates > 0).then(|| format!("; {}", blame_duplicates(found.duplicates)));
+            let count = counted(found.cut_off, "object");
+            notes.push(format!("{UNREACHED}: {count}{}", cause.unwrap_or_default()));
+        }
         for (count, what) in [
-            (
-                found.cut_off,
-                "in the vector index, but beyond its recall in searches without a filter",
-            ),
             (
                 found.mended,
                 "indexed again, because searches did not find them",

@@ -21,6 +21,8 @@ pub(in crate::commands) struct Indexing {
     pub(super) member: Member,
     /// `None` before the stage has run.
     pub(super) recent: Mutex<Option<Recent>>,
+    /// False once the job is known to have no record of how far the check has come.
+    pub(super) may_have_searched: Mutex<bool>,
 }
 
 /// What was written since the stage has run.
@@ -41,6 +43,7 @@ impl Indexing {
             mender: mender_of(client, folder, definition)?,
             member,
             recent: Mutex::default(),
+            may_have_searched: Mutex::new(true),
         })
     }
 }
@@ -86,6 +89,7 @@ impl Target<'_> {
 
     /// Tells the stage of objects that are written after its first time.
     pub fn note_written(&self, keys: &[Key]) -> Result<()> {
+        self.forget_searched()?;
         let mut recent = self.indexing.recent.lock();
         let Some(recent) = recent.as_mut() else {
             return Ok(());

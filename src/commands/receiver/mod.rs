@@ -34,7 +34,10 @@ mod replicas;
 mod restart;
 mod roles;
 mod searchable;
+mod searched;
 mod tenants;
+mod times;
+mod training;
 mod unnamed_vector;
 mod vectorizer;
 mod vectors;
@@ -84,6 +87,7 @@ pub(super) use restart::{make_room, restart_questions};
 pub(super) use roles::locked_out_roles;
 pub(super) use searchable::Writer;
 pub(super) use tenants::{Aliases, has_aliases};
+pub(super) use training::Likeness;
 pub(super) use vectorizer::{inherit, reads_references};
 pub(super) use vectors::{Computing, NewModel, spellings, undefined_vectors, vector_names};
 

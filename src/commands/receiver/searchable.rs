@@ -3,17 +3,20 @@
 //! The indexes are flushed first, so that a later crash of the server takes nothing away from what the check has seen.
 //! The stage can run several times in a job. After its first time in a run, it looks only at what was written since.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::archive::Training;
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::indexes::{
-    Findings, IndexCheck, MAX_MENDS, Miss, Rounds, UNSTABLE, keys_of,
+    Filled, Findings, IndexCheck, MAX_MENDS, Miss, Rounds, UNREACHED, UNSTABLE, keys_of,
 };
+use crate::commands::live::tenants::paused;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::findability::Findability;
 use crate::commands::receiver::indexing::Recent;
+use crate::commands::receiver::searched::Searched;
 use crate::commands::session::Running;
 use crate::commands::session::notes::SKIPS_INDEX_WAIT;
 use crate::error::{Error, Reaction, Result};
@@ -32,6 +35,11 @@ pub(in crate::commands) trait Writer: Sync {
     /// False once applications may use the collection, although no alias leads to it.
     fn is_alone(&self) -> bool {
         true
+    }
+
+    /// The state of the source's quantizers; `None` if the stage must not train.
+    fn training(&self) -> Result<Option<Training>> {
+        Ok(None)
     }
 
     /// True if the job's own passes copy what the target lacks. Its keys then include deleted and refused objects.
@@ -67,6 +75,14 @@ impl Target<'_> {
             let mut stage = self.index_stage(writer, keys.as_deref()).await?;
             if keys.is_none() {
                 stage.result = Findability::default();
+                let end_pause = || Box::pin(paused::end(&self.folder, &self.client, &self.name));
+                stage
+                    .check
+                    .live
+                    .policy
+                    .run("activate tenants", end_pause)
+                    .await?;
+                Box::pin(stage.prepare_check()).await?;
             }
             for mut window in self.windows().await? {
                 window.retain(|it| {
@@ -78,6 +94,7 @@ impl Target<'_> {
                         .await?;
                 }
             }
+            stage.searched.save()?;
             stage.record()?;
             self.indexing.mender.forget_outages()?;
             *self.indexing.recent.lock() = Some(Recent::default());
@@ -118,6 +135,10 @@ impl Target<'_> {
         Ok(IndexStage {
             check,
             result: self.findability()?,
+            searched: Searched::unrecorded(self),
+            done: 0,
+            total: None,
+            refilled: 0,
             target: self,
             writer,
             recent,
@@ -132,14 +153,31 @@ struct IndexStage<'a> {
     recent: Option<&'a Versions>,
     check: IndexCheck<'a>,
     result: Findability,
+    searched: Searched<'a>,
+    /// The number of objects in the tenants that are checked, and in all.
+    done: u64,
+    total: Option<u64>,
+    /// The number of objects that were missing from an index and are mended.
+    refilled: u64,
 }
 
 impl<'a> IndexStage<'a> {
+    /// Counts the objects to check, and finds out how far an earlier run has come.
+    async fn prepare_check(&mut self) -> Result<()> {
+        if self.target.needs_check()? {
+            let total = self.written().await?.count().await?;
+            self.searched = Searched::open(self.target, total).await?;
+            self.total = Some(total);
+        }
+        Ok(())
+    }
+
     async fn run(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let (target, mender) = (self.target, &self.target.indexing.mender);
         let mut doubted = mender.doubted();
         doubted.retain(|key| tenants.contains(&key.tenant));
         if !doubted.is_empty() {
+            self.searched.forget(tenants)?;
             self.writer.before_mending(&doubted).await?;
             Box::pin(self.check.resolve(mender, &doubted)).await?;
         }
@@ -151,44 +189,69 @@ impl<'a> IndexStage<'a> {
             }
         }
         Box::pin(self.drain_every_replica(tenants)).await?;
+        if mender.outages() > Some(0) {
+            self.searched.forget(tenants)?;
+        }
         if self.recent.is_none() {
             // Later, writes may be blocked, and the job only repeats those of applications.
             self.check.note_writes();
         }
         let (before, progress) = (self.result.clone(), &target.session.policy.progress);
-        let (mut may_repeat, mut rounds) = (true, Rounds::default());
+        let (mut may_repeat, mut rounds, done) = (true, Rounds::default(), self.done);
         // Mending can cut other objects off in a graph, so only a round that mends nothing counts.
-        loop {
-            let (retries, mended) = (progress.retries(), self.result.mended);
+        for round in 0.. {
+            let (retries, mended, refilled) =
+                (progress.retries(), self.result.mended, self.refilled);
             self.result.unfindable.clone_from(&before.unfindable);
-            self.result.cut_off = before.cut_off;
+            (self.result.cut_off, self.done) = (before.cut_off, done);
             self.result.absent.clone_from(&before.absent);
             self.check.forget_graphs();
             let mut is_changed = Box::pin(self.reconnect(tenants)).await?;
             if target.needs_check()? {
-                is_changed |= Box::pin(self.check_all(tenants)).await?;
+                is_changed |= Box::pin(self.check_all(tenants, round == 0)).await?;
             }
             let is_stable = self.result.mended == mended;
-            if is_stable
-                && self.recent.is_none()
-                && self.check.needs_training()
-                && self.is_unused().await?
-            {
-                is_changed |= Box::pin(self.check.train(tenants)).await?;
+            let is_last = is_stable || !rounds.converge(self.result.mended - mended);
+            if is_last {
+                is_changed |= Box::pin(self.train(tenants)).await?;
             }
             if is_changed {
                 self.check.flush(tenants).await?;
             }
-            // A crash of the server between a change and its flush may undo the change.
-            let may_be_undone = is_changed && progress.retries() > retries;
-            if is_stable && !(may_be_undone && std::mem::take(&mut may_repeat)) {
-                return Ok(());
-            }
-            if !rounds.converge(self.result.mended - mended) {
+            if is_last && !is_stable && self.refilled > refilled {
                 self.result.gaps.failures.insert(UNSTABLE.to_owned());
-                return Ok(());
+            } else if is_last && !is_stable {
+                let note = format!("after each repair, other objects are {UNREACHED}");
+                self.check.note(note);
             }
+            // A crash of the server between a change and its flush may undo the change.
+            let may_be_undone = is_stable && is_changed && progress.retries() > retries;
+            if is_last && !(may_be_undone && std::mem::take(&mut may_repeat)) {
+                break;
+            }
+            self.searched.forget(tenants)?;
         }
+        Ok(())
+    }
+
+    /// True if it has updated the definition.
+    async fn train(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let target = self.target;
+        let trainer = target.trainer(&self.check.live.definition)?;
+        let Some(trainer) = trainer.filter(|_| self.recent.is_none()) else {
+            return Ok(false);
+        };
+        let (Some(source), true) = (self.writer.training()?, target.is_created()?) else {
+            return Ok(false);
+        };
+        let outcome = trainer
+            .train(&source, Some(tenants), Filled::Wholly)
+            .await?;
+        outcome.notes.into_iter().for_each(|it| self.check.note(it));
+        if outcome.is_changed {
+            self.check.announce_again();
+        }
+        Ok(outcome.is_changed)
     }
 
     /// Drains the queues until that has passed without an outage: a node that is down reports no queue.
@@ -272,29 +335,48 @@ impl<'a> IndexStage<'a> {
     }
 
     /// True if it has written anything.
-    async fn check_all(&mut self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+    async fn check_all(&mut self, tenants: &BTreeSet<Tenant>, is_first: bool) -> Result<bool> {
         let (target, written) = (self.target, self.written().await?);
         if !target.client.has_grpc() {
             let policy = target.session.context().policy;
             policy.run("check gRPC", || target.confirm_grpc()).await?;
         }
         let (mut keys, mut is_changed) = (InTenants::of(written, tenants), false);
-        while let Some(found) = Box::pin(self.check.next(&mut keys)).await? {
-            Box::pin(self.mend(found)).await?;
+        keys.found = self.searched.found(tenants);
+        self.check
+            .show_from(self.done + keys.count_found(written).await?, self.total);
+        loop {
+            let (check, searched) = (&self.check, &mut self.searched);
+            let mut on_found = |keys: &[Key]| {
+                let gaps = check.gaps();
+                if is_changed || !gaps.failures.is_empty() || !gaps.refusals.is_empty() {
+                    return Ok(());
+                }
+                searched.add(keys, gaps.notes)
+            };
+            let Some(found) = Box::pin(check.next(&mut keys, &mut on_found)).await? else {
+                break;
+            };
+            self.searched.forget(tenants)?;
+            Box::pin(self.mend(found, is_first)).await?;
             is_changed = true;
         }
+        self.done += keys.seen;
         Ok(is_changed)
     }
 
     /// Mends the objects that their repetition has left cut off in a graph. True if there were any.
-    async fn reconnect(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+    async fn reconnect(&mut self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let (check, mender, mut is_changed) = (&self.check, &self.target.indexing.mender, false);
         let mut keys = mender.indexed_again(tenants);
-        for _ in 0..MAX_MENDS {
-            keys = check.unreachable(&keys).await?;
+        for attempt in 0..MAX_MENDS {
+            let mut misses = check.unreachable(&keys).await?;
+            misses.retain(|it| attempt == 0 || it.is_worth_repeating());
+            keys = keys_of(&misses);
             if keys.is_empty() {
                 break;
             }
+            self.searched.forget(tenants)?;
             self.writer.before_mending(&keys).await?;
             check.index_again(mender, &keys).await?;
             check.wait_for_queue(tenants).await?;
@@ -304,10 +386,12 @@ impl<'a> IndexStage<'a> {
         Ok(is_changed)
     }
 
-    async fn mend(&mut self, found: Findings) -> Result<()> {
+    async fn mend(&mut self, found: Findings, is_first: bool) -> Result<()> {
         let (target, check, mender) = (self.target, &self.check, &self.target.indexing.mender);
         let policy = target.session.context().policy;
         let mut misses = check.confirm(found.misses, Duration::ZERO).await?;
+        let holes = |misses: &[Miss]| misses.iter().filter(|it| !it.is_cut_off).count();
+        let holes_before = holes(&misses);
         let (missed, mut lost) = (keys_of(&misses), found.absent);
         lost.retain(|_| !self.writer.catches_up());
         policy
@@ -322,12 +406,14 @@ impl<'a> IndexStage<'a> {
                 .iter()
                 .any(|it| !it.is_cut_off && !matches!(it.index, Index::Geo(_)));
             if !(has_holes && check.has_unseen_replicas()) {
-                around = check.unreachable(&around).await?;
+                let mut cut_off = check.unreachable(&around).await?;
+                cut_off.retain(|it| is_first || it.is_worth_repeating());
+                around = keys_of(&cut_off);
             }
             self.writer.before_mending(&missed).await?;
             self.writer.before_mending(&around).await?;
             check.index_again(mender, &around).await?;
-            misses = check.mend(mender, misses).await?;
+            misses = check.mend(mender, misses, is_first).await?;
         }
         let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
@@ -344,6 +430,9 @@ impl<'a> IndexStage<'a> {
             misses = self.write_again(&lost, &misses).await?;
         }
         cut_off.extend(misses.extract_if(.., |it| it.is_cut_off));
+        let duplicates = cut_off.iter().map(|it| it.duplicates);
+        self.result.duplicates = duplicates.fold(self.result.duplicates, usize::max);
+        self.refilled += holes_before.saturating_sub(holes(&misses)) as u64;
         let cut_off = keys_of(&cut_off).len();
         self.result.cut_off += cut_off as u64;
         self.result.mended += missed
@@ -377,6 +466,7 @@ impl<'a> IndexStage<'a> {
 
     fn record(mut self) -> Result<()> {
         self.result.gaps.add(self.check.gaps());
+        self.result.gaps.notes.append(&mut self.searched.notes);
         self.result.unmended = self.target.indexing.mender.unmended();
         self.target.record_findability(&self.result)
     }
@@ -386,6 +476,10 @@ impl<'a> IndexStage<'a> {
 struct InTenants<'a> {
     keys: VersionReader<'a>,
     tenants: &'a BTreeSet<Tenant>,
+    /// In each tenant, the keys up to this one are left out.
+    found: BTreeMap<Tenant, Key>,
+    /// The number of keys so far, with those that were left out.
+    seen: u64,
 }
 
 impl<'a> InTenants<'a> {
@@ -398,7 +492,27 @@ impl<'a> InTenants<'a> {
             end_of(&Tenant::named(letters.as_str()))
         });
         let keys = all.between(before, tenants.last().map(end_of));
-        InTenants { keys, tenants }
+        InTenants {
+            found: BTreeMap::new(),
+            seen: 0,
+            keys,
+            tenants,
+        }
+    }
+
+    fn is_found(&self, key: &Key) -> bool {
+        self.found.get(&key.tenant).is_some_and(|last| key <= last)
+    }
+
+    /// The number of keys that it leaves out.
+    async fn count_found(&self, all: &Versions) -> Result<u64> {
+        let (mut keys, mut count) = (InTenants::of(all, self.tenants), 0);
+        if self.tenants.iter().any(|it| self.found.contains_key(it)) {
+            while let Some((key, ())) = keys.next().await? {
+                count += u64::from(self.is_found(&key));
+            }
+        }
+        Ok(count)
     }
 }
 
@@ -408,7 +522,9 @@ impl KeyStream for InTenants<'_> {
 
     async fn next(&mut self) -> Next<(), Error> {
         while let Some((key, _)) = self.keys.next().await? {
-            if self.tenants.contains(&key.tenant) {
+            let is_wanted = self.tenants.contains(&key.tenant);
+            self.seen += u64::from(is_wanted);
+            if is_wanted && !self.is_found(&key) {
                 return Ok(Some((key, ())));
             }
         }

@@ -2,6 +2,7 @@
 
 use crate::commands::receiver::{Caution, Computing, Expiry};
 use crate::commands::restore::ArchivePlan;
+use crate::commands::restore::drill::is_scratch;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
@@ -17,6 +18,7 @@ impl ArchivePlan {
         let (precheck, there) = (self.precheck(session), rules.merged_into(&self.there));
         let target = there.unwrap_or(&self.fitted.definition);
         all.extend(rules.lost_centroids(target)?);
+        all.extend(rules.new_times(target)?.filter(|_| !is_scratch(&self.name)));
         let (computed, models) = (precheck.computed_again(there)?, precheck.new_models(there)?);
         for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
             all.push(model.kept("--revectorize"));

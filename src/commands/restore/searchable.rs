@@ -1,14 +1,15 @@
-//! What the last stage needs from a restore: the keys of its archive, and single objects once more.
+//! What the last stage needs from a restore: the keys of its archive, the state of its quantizers, and single objects once more.
 
 use std::collections::BTreeSet;
 
 use tokio::sync::OnceCell;
 
-use crate::archive::Selection;
+use crate::archive::{Selection, Training};
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::identity::replicas;
+use crate::commands::live::indexes::TrainingSink;
 use crate::commands::receiver::Writer;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::member::Member;
@@ -21,6 +22,31 @@ use crate::pipe::{Budget, Source};
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 impl Member<'_> {
+    /// What the archive says about the quantizers of its collection.
+    fn source_training(&self) -> Result<Training> {
+        let (archive, options) = (&self.archive, &self.archive.header().options);
+        let is_selection =
+            self.selection.selects_objects() || options.filter.is_some() || !options.ids.is_empty();
+        let likeness = self
+            .target
+            .likeness(archive.last_definition(), is_selection)?;
+        let recorded = archive.trailer().map(|it| Training::among(&it.notes));
+        Ok(likeness.apply(recorded.unwrap_or_default()))
+    }
+
+    /// Makes the sink of the first pass train.
+    pub(super) fn training<K>(
+        &self,
+        sink: K,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<TrainingSink<K>> {
+        let (made, source) = (&facts.made()?.definition, self.source_training()?);
+        let source = Box::new(move || Ok(source.clone()));
+        self.target
+            .training(sink, job, made, source, facts.objects_by_tenant()?)
+    }
+
     /// Returns once every replica has the objects, and searches find them.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         if self.is_without_objects() {
@@ -101,6 +127,10 @@ impl Restored<'_> {
 impl Writer for Restored<'_> {
     fn written(&self) -> Running<'_, &Versions> {
         Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
+    }
+
+    fn training(&self) -> Result<Option<Training>> {
+        self.member.source_training().map(Some)
     }
 
     fn write_again<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {

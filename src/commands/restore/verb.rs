@@ -394,6 +394,7 @@ impl Verb for Restore<'_> {
             }
             sources.push((member.number, source));
             let sink = member.sink(job, facts, second_pass::overwrites(member, &self.members)?)?;
+            let sink = member.training(sink, job, facts)?;
             let sink = ActivatingSink::new(sink, vec![member.target.inactive.clone()]);
             sinks.push((member.number, sink.expecting(facts.objects_by_tenant()?)));
             expected += objects;

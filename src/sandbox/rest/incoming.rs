@@ -224,6 +224,7 @@ impl<'v, 'a> Incoming<'v, 'a> {
         if is_changed {
             object.holes = Holes {
                 vectors: object.holes.vectors.with(nodes),
+                is_cut_off: object.holes.is_cut_off,
                 version,
                 ..Holes::default()
             };

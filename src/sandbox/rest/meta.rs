@@ -126,7 +126,9 @@ fn shards(class: &Class) -> Vec<Value> {
             "vectorIndexingStatus": shard.status(queued), "vectorQueueLength": queued,
         })
     };
-    class.shards.iter().map(shown).collect()
+    // An inactive tenant has no shard on the node.
+    let is_there = |shard: &&Shard| !class.has_tenants() || class.partition(&shard.name).is_ok();
+    class.shards.iter().filter(is_there).map(shown).collect()
 }
 
 /// A node that is away is not listed, but the other nodes still count it as a member.

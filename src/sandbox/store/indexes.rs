@@ -38,6 +38,19 @@ impl Store {
         self.edit_holes(collection, tenant, ids, |holes| holes.in_filters = true);
     }
 
+    /// Makes vector searches without a filter miss these objects, like a graph that does not lead to them. Writing them again
+    /// does not help.
+    pub fn cut_off(&self, collection: &str, tenant: &str, ids: &[Uuid]) {
+        self.edit_holes(collection, tenant, ids, |holes| holes.is_cut_off = true);
+    }
+
+    /// Trains PQ and SQ in every active tenant that has a vector, as an application's update of the definition does.
+    pub fn train(&self, collection: &str) {
+        if let Some(class) = self.write().class_mut(collection) {
+            class.train();
+        }
+    }
+
     /// A node of a cluster is killed and restarts. Its indexes lose the vectors of each tenant's last write, unless a batch
     /// delete has flushed them, and those that a queue has added to a flat index since.
     pub fn crash(&self, node: usize) {

@@ -1,4 +1,4 @@
-//! Vector searches. The answers are exact among the objects that are indexed.
+//! Vector searches. The answers are exact among the objects that are indexed and reached.
 
 use std::sync::Arc;
 
@@ -9,6 +9,9 @@ use crate::sandbox::store::object::Object;
 
 /// For a multi-vector with the cosine distance, the server normalises the rows of the query and not the stored ones.
 const DOT_OF_UNIT_QUERY: &str = "dot of a unit query";
+
+/// HFresh does not tell distances apart that differ by less.
+const RESOLUTION: f64 = 0.001;
 
 /// What a search is near to.
 pub(in crate::sandbox) struct NearVector {
@@ -42,12 +45,20 @@ impl NearVector {
         };
         let indexed = candidates
             .into_iter()
-            .filter(|(_, it)| is_blind || !it.holes.hide_from(node));
+            .filter(|(_, it)| is_blind || !it.holes.hide_from(node))
+            .filter(|(_, it)| allowed.is_some() || !it.holes.is_cut_off);
         let measure = self.measure(class);
         let mut measured: Vec<_> = indexed
             .filter_map(|(id, it)| Some((measure(it)?, (*id, it))))
             .collect();
         measured.sort_by(|(one, _), (two, _)| one.total_cmp(two));
+        if index["vectorIndexType"] == "hfresh" && allowed.is_none() {
+            // It chooses this many candidates by their quantized vectors, in which near-duplicates are equal.
+            let candidates = index["vectorIndexConfig"]["rq"]["rescoreLimit"].as_u64();
+            measured.sort_by_key(|(distance, (id, _))| ((distance / RESOLUTION) as i64, *id));
+            measured.truncate(candidates.map_or(usize::MAX, |it| it as usize));
+            measured.sort_by(|(one, _), (two, _)| one.total_cmp(two));
+        }
         measured.into_iter().map(|(_, found)| found).collect()
     }
 

@@ -43,6 +43,8 @@ pub(in crate::sandbox) struct Holes {
     /// True if the indexes of ids and properties lack it.
     pub in_filters: bool,
     pub is_queued: bool,
+    /// True if the graph has it and does not lead to it, however often it is written.
+    pub is_cut_off: bool,
     /// Changes with the vectors and coordinates, like the server's internal id.
     pub version: u64,
 }

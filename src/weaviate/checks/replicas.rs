@@ -259,6 +259,14 @@ impl Members {
             .collect()
     }
 
+    /// The number of elections so far.
+    pub fn term(&self) -> Option<u64> {
+        self.statistics
+            .iter()
+            .filter_map(|it| it.number("term"))
+            .max()
+    }
+
     /// The length of that log.
     pub fn entries(&self) -> Option<u64> {
         self.statistics

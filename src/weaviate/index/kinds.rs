@@ -14,6 +14,10 @@ use crate::weaviate::http::client::Client;
 
 /// The default of `flatSearchCutoff`.
 const FLAT_SEARCH_CUTOFF: u64 = 40_000;
+/// The defaults of `trainingLimit`, of PQ's `centroids` and of HFresh's `rescoreLimit`.
+const TRAINING_LIMIT: u64 = 100_000;
+const CENTROIDS: u64 = 256;
+const RESCORE_LIMIT: u64 = 350;
 
 /// An index that may lack a stored object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,10 +54,33 @@ pub(crate) struct VectorIndex {
     pub is_metric_graph: bool,
     /// True if quantized vectors or few connections keep even a healthy graph from leading to every object.
     pub is_lossy: bool,
-    /// True if it has a quantizer that learns from the vectors.
-    pub needs_training: bool,
+    /// For HFresh: the number of objects among which a search chooses its results, in some versions whatever its limit.
+    pub candidates: Option<usize>,
+    pub(super) is_quantized: bool,
+    pub(super) learner: Option<Learner>,
     /// True for a graph that keeps everything in its own log, except quantized vectors.
     has_own_log: bool,
+}
+
+/// A quantizer that learns from the vectors.
+#[derive(Clone, Debug)]
+pub(super) struct Learner {
+    pub name: &'static str,
+    /// Its `trainingLimit`.
+    pub limit: u64,
+    /// The fewest vectors that it can learn from.
+    pub least: u64,
+}
+
+impl Learner {
+    fn of(settings: &Value) -> Option<Self> {
+        let centroids = settings["pq"]["centroids"].as_u64().unwrap_or(CENTROIDS);
+        let mut all = [("pq", "PQ", centroids), ("sq", "SQ", 1)].into_iter();
+        let (key, name, least) = all.find(|it| settings[it.0]["enabled"] == true)?;
+        let limit = settings[key]["trainingLimit"].as_u64();
+        let limit = limit.unwrap_or(TRAINING_LIMIT);
+        Some(Learner { name, limit, least })
+    }
 }
 
 impl VectorIndex {
@@ -66,17 +93,20 @@ impl VectorIndex {
         let distance = settings["distance"].as_str().unwrap_or("cosine");
         let cutoff = graph["flatSearchCutoff"].as_u64();
         let looks_up = kind == "flat" || is_graph && (!is_on(multi) || is_on(&multi["muvera"]));
+        let is_quantized = ["pq", "sq", "bq", "rq"]
+            .iter()
+            .any(|it| is_on(&graph[it]) || is_on(&settings["flat"][it]));
+        let rescored = settings["rq"]["rescoreLimit"].as_u64();
         VectorIndex {
             name,
             distance: distance.to_owned(),
             looks_up_below: looks_up.then_some(cutoff.unwrap_or(FLAT_SEARCH_CUTOFF)),
             is_metric_graph: is_graph && !is_on(multi) && distance != "dot",
-            is_lossy: ["pq", "sq", "bq", "rq"]
-                .iter()
-                .any(|it| is_on(&graph[it]) || is_on(&settings["flat"][it]))
-                || graph["maxConnections"].as_u64().is_some_and(|it| it < 16),
+            is_lossy: is_quantized || graph["maxConnections"].as_u64().is_some_and(|it| it < 16),
             has_own_log: kind == "hnsw" && !is_on(multi),
-            needs_training: kind == "hnsw" && (is_on(&graph["pq"]) || is_on(&graph["sq"])),
+            candidates: (kind == "hfresh").then(|| rescored.unwrap_or(RESCORE_LIMIT) as usize),
+            learner: Learner::of(graph).filter(|_| kind == "hnsw"),
+            is_quantized,
         }
     }
 }

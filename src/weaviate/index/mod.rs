@@ -8,7 +8,8 @@
 pub(in crate::weaviate) mod doubts;
 pub(in crate::weaviate) mod kinds;
 pub(in crate::weaviate) mod mender;
-mod outages;
+pub(in crate::weaviate) mod outages;
 pub(in crate::weaviate) mod points;
+pub(in crate::weaviate) mod quantizers;
 pub(in crate::weaviate) mod search;
 pub(in crate::weaviate) mod state;

@@ -34,6 +34,16 @@ pub(super) struct Outages {
     pub is_current: bool,
 }
 
+/// If two of these are equal, no node has restarted between them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Uptime {
+    pub(super) starts: BTreeMap<String, u64>,
+    /// The number of elections.
+    pub(super) term: Option<u64>,
+    /// The length of the log.
+    pub(super) entries: Option<u64>,
+}
+
 /// What a look at the nodes has shown.
 pub(super) struct Sighting {
     /// Of the nodes that are up.

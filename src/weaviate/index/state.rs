@@ -13,6 +13,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::read_only::is_read_only;
 use crate::weaviate::index::kinds::Index;
+use crate::weaviate::index::outages::Uptime;
 use crate::weaviate::index::points::Embedding;
 use crate::weaviate::index::search::Query;
 use crate::weaviate::replicas::options::Level;
@@ -32,13 +33,20 @@ pub(crate) struct ShardIndexes {
     pub vector_queue_length: u64,
     vector_indexing_status: String,
     /// True if any of its vectors is quantized.
-    pub compressed: bool,
+    pub(super) compressed: bool,
+    /// Older servers load a shard to answer.
+    loaded: Option<bool>,
     /// True if the node has `ASYNC_INDEXING`.
     #[serde(skip)]
     pub has_queue: bool,
 }
 
 impl ShardIndexes {
+    /// A shard that no request has loaded tells nothing about its indexes.
+    pub fn is_loaded(&self) -> bool {
+        self.loaded != Some(false) && self.vector_indexing_status != "LAZY_LOADING"
+    }
+
     /// A shard is read-only while it trains a quantizer.
     pub fn is_read_only(&self) -> bool {
         self.vector_indexing_status == "READONLY"
@@ -46,6 +54,20 @@ impl ShardIndexes {
 }
 
 impl Client {
+    /// `None` if the server does not tell this key, or if a node is down.
+    pub(crate) async fn uptime(&self) -> Result<Option<Uptime>> {
+        let members = self.members().await?;
+        let term = members.term();
+        Ok(members.are_all_up().then(|| Uptime {
+            starts: members.starts().into_iter().collect(),
+            // A single node holds an election whenever it starts, so changes of the schema need not count.
+            entries: members
+                .entries()
+                .filter(|_| term.is_none() || !members.is_single()),
+            term,
+        }))
+    }
+
     /// Every replica of every active shard; `None` if the server does not tell this key.
     pub(crate) async fn shard_indexes(
         &self,

@@ -169,7 +169,7 @@ fn objects_without_vectors_are_deleted_and_written_again_only_in_a_new_collectio
 
     world.store().unindex_ids("Copy", "", &ids);
     let ended = world.run(&format!("{restore} --merge --force")).with(13);
-    let finding = format!("not found by searches: 2 objects, such as {}", ids[0]);
+    let finding = format!("missing from the index: 2 objects, such as {}", ids[0]);
     assert!(ended.stderr.contains(&finding), "{ended:#?}");
     assert_eq!(world.store().count("Copy"), 30);
 }
@@ -280,7 +280,10 @@ fn an_alias_stays_if_the_target_cannot_be_mended() {
 #[test]
 fn a_quantizer_is_trained_and_the_indexes_are_flushed_last() {
     let settings = json!({"vectorIndexConfig": {"sq": {"enabled": true}}});
-    let (world, restore) = world_with(settings, 4, Store::new());
+    let (world, _) = world_with(settings, 4, Store::new());
+    world.store().train("Article");
+    let archive = world.run("col backup Article -o trained").with(0).path();
+    let restore = format!("col restore {} --name Copy {SMALL}", archive.display());
     let (store, (tell, told)) = (world.store().clone(), std::sync::mpsc::channel());
     world.at_request(2, FLUSH, move || {
         tell.send(store.compressed_shards("Copy")).unwrap()

@@ -12,6 +12,9 @@ from .searcher import searching
 def fill(run, name, objects):
     run.servers.create(name, run.kind)
     run.servers.write(name, objects)
+    if run.kind.is_compressed and name == run.source and not run.servers.is_async:
+        # A target is trained only like its source.
+        run.servers.train(name)
 
 
 def older_objects(run):

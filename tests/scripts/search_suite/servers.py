@@ -21,9 +21,9 @@ def free_ports():
 
 
 class Servers(Cluster):
-    def __init__(self, binary, folder, nodes, is_async):
+    def __init__(self, binary, folder, nodes, is_async, port=None):
         folder.mkdir()
-        super().__init__(binary, folder, free_ports(), background_repair=True)
+        super().__init__(binary, folder, port or free_ports(), background_repair=True)
         self.nodes, self.is_async = self.nodes[:nodes], is_async
         self.settings = {"ASYNC_INDEXING": str(is_async).lower(), "DISK_USE_READONLY_PERCENTAGE": 99}
         self.settings["GOMEMLIMIT"] = f"{MEMORY_LIMIT_MIB}MiB"
@@ -66,6 +66,19 @@ class Servers(Cluster):
         """The state of each replica of each shard."""
         nodes = self.call("GET", f"nodes/{name}?output=verbose")["nodes"]
         return [shard for node in nodes for shard in node["shards"] or []]
+
+    def train(self, name):
+        """Trains every active tenant. A shard that has just been loaded ignores the request."""
+
+        def is_trained():
+            shards = self.shards(name)
+            if any(it["vectorIndexingStatus"] != "READY" for it in shards):
+                return False
+            if not (is_done := all(it["compressed"] for it in shards)):
+                self.call("PUT", f"schema/{name}", self.call("GET", f"schema/{name}"))
+            return is_done
+
+        wait_until("the training does not end", is_trained)
 
     def wait_for_index(self, name):
         wait_until("the queue does not drain", lambda: not any(it["vectorQueueLength"] for it in self.shards(name)), 1800)

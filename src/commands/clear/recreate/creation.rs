@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::join_all;
 
+use crate::commands::clear::compression::creatable;
 use crate::commands::clear::recreate::owner::{Owner, Shape};
 use crate::commands::clear::recreate::{CREATED, Recreation};
 use crate::commands::live::obligations::definition::Kept;
@@ -12,7 +13,7 @@ use crate::commands::live::tenants::change;
 use crate::error::{Error, Result};
 use crate::model::Definition;
 use crate::model::set_member;
-use crate::weaviate::{Client, Collection, Incarnation, TenantState, creatable, definitions_match};
+use crate::weaviate::{Client, Collection, Incarnation, TenantState, definitions_match};
 
 /// The number of requests that try to create the collection while it is deleted. Far from the server, one at a time
 /// would come too late.

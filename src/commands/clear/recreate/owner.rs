@@ -3,12 +3,13 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
+use crate::commands::clear::compression::creatable;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, owes_a_collection};
 use crate::commands::live::identity::{Doubt, Same, look_at};
 use crate::commands::live::obligations::definition::{Kept, active};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
-use crate::weaviate::{Incarnation, TenantStatus, creatable, definitions_match};
+use crate::weaviate::{Incarnation, TenantStatus, definitions_match};
 
 /// Who created the collection that is there now.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -84,6 +84,11 @@ async fn follow_activated(group: &[Follower<'_>], window: &Window) -> Result<()>
         follow_window(group, window).await?;
         for follower in group {
             follower.make_searchable(window).await?;
+            let (standby, changed) = (&follower.standby, &follower.scan.tenants);
+            let woken = standby.tenants_in(window, |tenant, it| {
+                changed.contains(tenant) && it.wakes_source()
+            });
+            Box::pin(follower.member.train_standby(&standby.now.target, woken)).await?;
         }
         Ok(())
     };
@@ -439,6 +444,9 @@ impl<'a> Follower<'a> {
         member.source_guard.check().await?;
         member.target.guard.check().await?;
         self.follow_states().await?;
+        let is_active = |it: TenantPair| it.treatment == Treatment::Follow && !it.wakes_source();
+        let active = self.standby.tenants_where(is_active);
+        Box::pin(member.train_standby(&self.standby.now.target, active)).await?;
         replicas::keep(member.session, &member.source, &member.target.folder)?;
         replicas::keep(member.session, &member.target.client, &member.target.folder)?;
         member.assurance().set(self.scan.assurance)?;

@@ -45,14 +45,15 @@ fn having<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embe
 }
 
 /// The misses for those of these objects that are among `keys`, which must be sorted.
-fn misses_of(objects: &[Points], index: &Index, keys: &[Key], is_cut_off: bool) -> Vec<Miss> {
+fn misses_of(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
     let missed = objects
         .iter()
         .filter(|it| keys.binary_search(&it.key).is_ok());
     let miss = |it: &Points| Miss {
         key: it.key.clone(),
         index: index.clone(),
-        is_cut_off,
+        is_cut_off: false,
+        duplicates: 0,
         updated: it.updated,
     };
     missed.map(miss).collect()
@@ -174,7 +175,7 @@ impl IndexCheck<'_> {
         }
         Ok(lacked
             .iter()
-            .flat_map(|(index, keys)| misses_of(objects, index, keys, false))
+            .flat_map(|(index, keys)| misses_of(objects, index, keys))
             .collect())
     }
 
@@ -196,13 +197,13 @@ impl IndexCheck<'_> {
     }
 
     /// Those of these objects, which must be sorted, that a graph does not lead to. A healthy quantized one may have some.
-    pub async fn unreachable(&self, keys: &[Key]) -> Result<Vec<Key>> {
+    pub async fn unreachable(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let graphs = self.indexes.vectors.iter().filter(|it| it.is_metric_graph);
         let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
         let mut found = BTreeSet::new();
         for page in pages(keys) {
             let misses = Box::pin(self.cut_off(page.iter().cloned().collect(), &graphs)).await?;
-            found.extend(misses.into_iter().map(|it| it.key));
+            found.extend(misses);
         }
         Ok(Vec::from_iter(found))
     }
@@ -215,7 +216,21 @@ impl IndexCheck<'_> {
             for node in self.live.client.searchers(&self.live.name) {
                 for index in graphs {
                     let keys = self.not_found_alone(node, index, &objects, false).await?;
-                    misses.extend(misses_of(&objects, index, &keys, true));
+                    let mut values = having(&objects, index).into_iter();
+                    let Some((first, value)) = values.find(|it| keys.contains(&it.0.key)) else {
+                        continue;
+                    };
+                    let duplicates =
+                        Box::pin(self.duplicates(node, &first.key, (index, value))).await?;
+                    misses.extend(
+                        misses_of(&objects, index, &keys)
+                            .into_iter()
+                            .map(|it| Miss {
+                                is_cut_off: true,
+                                duplicates,
+                                ..it
+                            }),
+                    );
                 }
             }
         }
@@ -240,7 +255,7 @@ impl IndexCheck<'_> {
     }
 
     /// Reads these objects of one tenant.
-    fn read(&self, wanted: BTreeSet<Key>) -> StoredObjects<'_> {
+    pub(super) fn read(&self, wanted: BTreeSet<Key>) -> StoredObjects<'_> {
         let tenant = wanted.first().map(|key| key.tenant.clone());
         let source = Arc::new(self.live.source(Fields::All, tenant));
         let before = |key: &Key| {
@@ -266,7 +281,7 @@ impl IndexCheck<'_> {
 }
 
 /// Chosen objects of one tenant, page by page: from their range if they are dense in it, and the rest by id.
-struct StoredObjects<'a> {
+pub(super) struct StoredObjects<'a> {
     check: &'a IndexCheck<'a>,
     source: Arc<CollectionSource>,
     range: Pages<Arc<CollectionSource>>,
@@ -280,7 +295,7 @@ struct StoredObjects<'a> {
 
 impl StoredObjects<'_> {
     /// The next objects, sorted.
-    async fn next(&mut self) -> Result<Option<Vec<Points>>> {
+    pub async fn next(&mut self) -> Result<Option<Vec<Points>>> {
         self.check.session.stop.check()?;
         if self.wanted.is_empty() {
             return Ok(None);

@@ -3,11 +3,14 @@
 //! A job calls this for what it has written, and `col check` for everything. Keys are handled in portions, so memory
 //! does not depend on their number. Every request is retried on its own.
 
+mod duplicates;
 mod examine;
 mod graph;
 mod interrupted;
 mod queue;
 mod searches;
+mod training;
+mod training_sink;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -19,12 +22,15 @@ use serde::{Deserialize, Serialize};
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::handle::Handle;
 use crate::commands::session::Session;
+use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use interrupted::{has_nudges, mender_of, put_back, warn_of_holes};
+pub(crate) use training::{Filled, Trainer};
+pub(crate) use training_sink::{EarlyTraining, SourceTraining, TrainingSink};
 
 /// The maximum number of ids in one search.
 const PAGE: usize = 1_000;
@@ -43,6 +49,18 @@ const IDLE_ROUNDS: usize = 8;
 /// The finding after these rounds.
 pub(crate) const UNSTABLE: &str =
     "searches miss other objects after each repair; copy the collection to a new name";
+
+/// The two findings, as jobs, drills and `col check` call them. Only the first is damage.
+pub(crate) const MISSING: &str = "missing from the index";
+pub(crate) const UNREACHED: &str = "indexed, but not reached by a search";
+
+/// Names the cause of [`UNREACHED`] objects, of which [`Miss::duplicates`] is `count`.
+pub(crate) fn blame_duplicates(count: usize) -> String {
+    format!(
+        "{} have the same vector, and such duplicates cut other objects off in an HNSW index, whoever writes them; remove the duplicates, or use a flat index",
+        counted(count as u64, "object")
+    )
+}
 
 /// Counts the rounds of checking and mending. Each mend may cost another object its place in the index: a graph can cut
 /// it off, and before Weaviate 1.38.2 the update of a multi-vector removes a row of an older one.
@@ -63,15 +81,24 @@ impl Rounds {
     }
 }
 
-/// A stored object that an index lacks.
+/// A stored object that a search does not find.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Miss {
     pub key: Key,
     pub index: Index,
-    /// True if the index has the object, and its graph does not lead to it.
+    /// True if it is [`UNREACHED`]: the index has the object, and its graph does not lead to it. Otherwise it is [`MISSING`].
     pub is_cut_off: bool,
+    /// If it is cut off: the size of a large group of equal vectors in its graph, or 0.
+    pub duplicates: usize,
     /// The update time of the object, in Unix milliseconds by the server's clock.
     updated: i64,
+}
+
+impl Miss {
+    /// False if another rewrite would only cut off this or another object. The first one repairs what a crash has left.
+    pub fn is_worth_repeating(&self) -> bool {
+        self.duplicates == 0
+    }
 }
 
 /// The objects of these misses, sorted, each once.
@@ -89,6 +116,9 @@ pub(crate) struct Findings {
     /// All objects of the pages with a miss. They were probably written together.
     pub around: Vec<Key>,
 }
+
+/// Receives the keys, sorted, of a step in which searches have found every object, until the first step that has a finding.
+pub(crate) type OnFound<'a> = &'a mut (dyn FnMut(&[Key]) -> Result<()> + Send);
 
 /// What a check could not show, one sentence each.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -123,8 +153,14 @@ pub(crate) struct IndexCheck<'a> {
     reached: Mutex<Option<(Tenant, Vec<HashSet<ObjectId>>)>>,
     /// The addresses that cannot search an index.
     given_up: Mutex<BTreeSet<(String, Index)>>,
+    /// The results of [`IndexCheck::duplicates`].
+    duplicates: Mutex<BTreeMap<(Tenant, Index), usize>>,
     gaps: Mutex<Gaps>,
     checked: AtomicU64,
+    /// The objects that the progress shows as done, and as their total.
+    shown: Mutex<(u64, Option<u64>)>,
+    /// True while the check is the last thing that was announced.
+    is_announced: AtomicBool,
     /// True if objects were written since the last search.
     is_unsettled: AtomicBool,
 }
@@ -141,7 +177,10 @@ impl<'a> IndexCheck<'a> {
             probes: Mutex::default(),
             given_up: Mutex::default(),
             gaps: Mutex::default(),
+            duplicates: Mutex::default(),
             checked: AtomicU64::new(0),
+            shown: Mutex::default(),
+            is_announced: AtomicBool::new(false),
             is_unsettled: AtomicBool::new(false),
             session,
             live,
@@ -151,6 +190,11 @@ impl<'a> IndexCheck<'a> {
     /// The number of keys that [`IndexCheck::next`] has taken.
     pub fn checked(&self) -> u64 {
         self.checked.load(Ordering::Relaxed)
+    }
+
+    /// Makes the progress continue from `done` of `total` objects.
+    pub fn show_from(&self, done: u64, total: Option<u64>) {
+        *self.shown.lock() = (done, total);
     }
 
     pub fn gaps(&self) -> Gaps {
@@ -173,12 +217,22 @@ impl<'a> IndexCheck<'a> {
         self.gaps.lock().notes.insert(sentence);
     }
 
+    /// Call this after another stage was announced.
+    pub fn announce_again(&self) {
+        self.is_announced.store(false, Ordering::Relaxed);
+    }
+
     fn say(&self, doing: &str) {
+        self.announce_again();
         self.session.reporter.event(&Event::Stage { doing });
     }
 
     /// Examines the next keys, which may come in any order, until it has a portion of findings. `None` at their end.
-    pub async fn next(&self, keys: &mut impl KeyStream<Error = Error>) -> Result<Option<Findings>> {
+    pub async fn next(
+        &self,
+        keys: &mut impl KeyStream<Error = Error>,
+        on_found: OnFound<'_>,
+    ) -> Result<Option<Findings>> {
         let mut found = Findings::default();
         while found.around.len().max(found.misses.len()) + found.absent.len() < PORTION {
             let mut some = BTreeSet::new();
@@ -191,15 +245,24 @@ impl<'a> IndexCheck<'a> {
                 let is_clean = found.misses.is_empty() && found.absent.is_empty();
                 return Ok((!is_clean).then_some(found));
             }
-            if self.checked.fetch_add(some.len() as u64, Ordering::Relaxed) == 0 {
+            self.checked.fetch_add(some.len() as u64, Ordering::Relaxed);
+            if !self.is_announced.load(Ordering::Relaxed) {
                 self.say(&format!(
                     "check that searches find the objects of `{}`",
                     self.live.name
                 ));
+                self.is_announced.store(true, Ordering::Relaxed);
             }
-            self.examine(&Vec::from_iter(some), false, &mut found)
-                .await?;
-            let (objects, total) = (self.checked(), None);
+            let some = Vec::from_iter(some);
+            self.examine(&some, false, &mut found).await?;
+            if found.misses.is_empty() && found.absent.is_empty() {
+                on_found(&some)?;
+            }
+            let (objects, total) = {
+                let mut shown = self.shown.lock();
+                shown.0 += some.len() as u64;
+                *shown
+            };
             self.session
                 .reporter
                 .event(&Event::Compared { objects, total });
@@ -243,15 +306,27 @@ impl<'a> IndexCheck<'a> {
         Ok(confirmed)
     }
 
-    /// Mends confirmed misses, and returns those that stay.
-    pub async fn mend(&self, mender: &Mender, mut misses: Vec<Miss>) -> Result<Vec<Miss>> {
-        for _ in 0..MAX_MENDS {
+    /// Mends confirmed misses, and returns those that stay. `is_first` unless an earlier round has mended the tenant.
+    pub async fn mend(
+        &self,
+        mender: &Mender,
+        mut misses: Vec<Miss>,
+        is_first: bool,
+    ) -> Result<Vec<Miss>> {
+        let mut left = Vec::new();
+        for attempt in 0..MAX_MENDS {
+            if attempt > 0 || !is_first {
+                left.extend(misses.extract_if(.., |it| !it.is_worth_repeating()));
+            }
             let keys = keys_of(&misses);
             if self.index_again(mender, &keys).await? == 0 {
                 break;
             }
             misses = self.look_again(&keys).await?;
         }
+        misses.append(&mut left);
+        misses.sort();
+        misses.dedup_by(|one, two| (&one.key, &one.index) == (&two.key, &two.index));
         Ok(misses)
     }
 

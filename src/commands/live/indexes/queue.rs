@@ -1,4 +1,4 @@
-//! Waits for the work that a server does after it has acknowledged the objects: its queue, quantizers, and its logs.
+//! Waits for the work that a server does after it has acknowledged the objects: its queue and its logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -13,11 +13,9 @@ use crate::weaviate::ShardIndexes;
 const PROGRESS: Duration = Duration::from_secs(10);
 /// A queue of unknown length counts as stalled only after this many times the duration of the run so far.
 const BLIND_PATIENCE: u32 = 100;
-/// How often the training is requested. A shard that has just been loaded ignores the request.
-const TRAININGS: u32 = 3;
 
 /// The time until the next question: short at first, for a move that has blocked writes.
-fn interval(began: Instant) -> Duration {
+pub(super) fn interval(began: Instant) -> Duration {
     (began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(2))
 }
 
@@ -182,82 +180,5 @@ impl IndexCheck<'_> {
         }
         let shards = self.shards(tenants).await?;
         Ok(shards.is_none_or(|all| all.iter().any(|it| it.has_queue)))
-    }
-
-    pub fn needs_training(&self) -> bool {
-        self.indexes.vectors.iter().any(|it| it.needs_training)
-    }
-
-    /// Trains PQ and SQ. Without `ASYNC_INDEXING` only an update of the definition does that, and the shards refuse
-    /// writes until it has ended. True if it was requested.
-    pub async fn train(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        let (name, began) = (&self.live.name, Instant::now());
-        if self
-            .shards(tenants)
-            .await?
-            .iter()
-            .flatten()
-            .any(|it| it.has_queue)
-        {
-            return Ok(false);
-        }
-        self.say(&format!("train the compression of `{name}`"));
-        let (definition, mut why) = (
-            self.live.definition.value()?,
-            "some shards have too few objects for it",
-        );
-        for _ in 0..TRAININGS {
-            self.wait_for_training(tenants).await?;
-            match self.live.server().update(name, &definition).await {
-                Err(error) if error.reaction() == Reaction::Forbidden => {
-                    why = "the key may not update the definition";
-                    break;
-                }
-                updated => updated?,
-            }
-            match self.wait_for_training(tenants).await? {
-                Some(shards) if shards.iter().all(|it| it.compressed) => return Ok(true),
-                Some(_) => {
-                    self.pause(interval(began).max(self.live.policy.first_delay))
-                        .await?
-                }
-                None => {
-                    self.note("not checked whether the compression is trained: the key lacks the permission read_nodes".to_owned());
-                    return Ok(true);
-                }
-            }
-        }
-        self.note(format!("the compression is not trained, because {why}; a later update of the definition trains it"));
-        Ok(true)
-    }
-
-    async fn wait_for_training(
-        &self,
-        tenants: &BTreeSet<Tenant>,
-    ) -> Result<Option<Vec<ShardIndexes>>> {
-        let (name, began) = (&self.live.name, Instant::now());
-        loop {
-            let shards = self.shards(tenants).await?;
-            let is_busy = match &shards {
-                Some(shards) => shards.iter().any(ShardIndexes::is_read_only),
-                None => self
-                    .live
-                    .client
-                    .read_only_shards(name)
-                    .await
-                    .is_ok_and(|it| !it.is_empty()),
-            };
-            if !is_busy {
-                return Ok(shards);
-            }
-            if self.is_overdue(began) {
-                let message = format!(
-                    "`{name}` is still read-only, probably because the server trains its compression"
-                );
-                return Err(Error::new(Kind::Exhausted, message)
-                    .with_hint("look at the server's log, or pass a longer --retry-for"));
-            }
-            self.pause(interval(began)).await?;
-        }
     }
 }

@@ -5,6 +5,7 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
+use crate::commands::live::indexes::duplicates::CROWD;
 use crate::commands::live::indexes::{IndexCheck, PAGE};
 use crate::error::{Kind, Reaction, Result};
 use crate::model::{Key, ObjectId};
@@ -12,8 +13,6 @@ use crate::weaviate::{Client, Embedding, Hit, Index, Query};
 
 /// The results of the first search for an object's own vector. It is almost always among them.
 const FEW: u32 = 10;
-/// A healthy graph may not lead to every object if this many have the same value.
-const CROWD: usize = 32;
 /// How often a search fails while the server is up before that is reported.
 const FAILURES: u32 = 8;
 
@@ -118,10 +117,12 @@ impl IndexCheck<'_> {
         let tolerance = 1e-6 * f32::max(own.abs(), 1.0);
         let nearer = others.iter().filter(|it| it.distance <= own + tolerance);
         let twins = nearer.clone().filter(|it| it.distance >= own - tolerance);
-        let is_hidden = twins.count() >= CROWD || nearer.count() >= self.limit().min(PAGE);
+        let is_hidden = twins.count() >= CROWD
+            || nearer.count() >= self.limit().min(PAGE)
+            || self.is_filled_by_duplicates(by, own, &others);
         if is_hidden {
             self.note(format!(
-                "searches by {} cannot tell for objects that many others are as near to",
+                "some objects could not be checked, because near-duplicates fill the results of searches by {}",
                 by.0
             ));
         }

@@ -17,7 +17,7 @@ use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
 use crate::weaviate::{
-    Client, Collection, Indexes, ShardState, ShardStatus, automation, with_automation,
+    Client, Collection, Quantizers, ShardState, ShardStatus, automation, with_automation,
 };
 
 /// In the job's state: the properties of each collection when its writes were blocked, as JSON.
@@ -201,10 +201,7 @@ impl WriteBlock<'_> {
 }
 
 fn needs_training(definition: &Definition) -> Result<bool> {
-    Ok(Indexes::of(definition)?
-        .vectors
-        .iter()
-        .any(|it| it.needs_training))
+    Ok(Quantizers::of(definition)?.is_some())
 }
 
 /// The changes that may stay must be undone after all.

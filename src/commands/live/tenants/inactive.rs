@@ -162,6 +162,11 @@ impl InactiveTenants {
         }))
     }
 
+    /// No lane activates or deactivates a tenant until the result is dropped.
+    pub async fn freeze(&self) -> impl Send + '_ {
+        self.activated.lock().await
+    }
+
     /// Deactivates those of these tenants that are no longer in use.
     pub async fn deactivate(&self, tenants: &[Tenant]) -> Result<()> {
         let mut activated = self.activated.lock().await;

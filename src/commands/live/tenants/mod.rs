@@ -2,12 +2,13 @@
 //!
 //! `change` sends the requests. A tenant that is active only for a while is recorded before it is activated: `owed` does
 //! that for tenants that exist, and `inactive` for those that the job creates. `scope` does some work with tenants active,
-//! and `undo` deactivates what an interrupted job has left in its targets.
+//! `paused` makes tenants inactive for a moment, and `undo` puts back what an interrupted job has left in its targets.
 
 pub(crate) mod activation;
 pub(crate) mod change;
 pub(crate) mod inactive;
 pub(crate) mod owed;
+pub(crate) mod paused;
 pub(crate) mod presence;
 pub(crate) mod record;
 pub(crate) mod scope;

@@ -1,12 +1,12 @@
-//! Deactivates the tenants that an interrupted job has left active in its targets, and that its obligations do not name.
+//! Puts back the states of the tenants that an interrupted job has changed in its targets, and that its obligations do not name.
 
 use std::collections::BTreeSet;
 
 use crate::commands::live::identity::{Marks, ask};
 use crate::commands::live::server::ServerHandle;
-use crate::commands::live::tenants::owed;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::live::tenants::{owed, paused};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};
@@ -31,6 +31,8 @@ pub(crate) async fn in_targets(
         if !ask(&policy, client, &name, &marks).await?.is_yes() {
             continue;
         }
+        let end_pause = || Box::pin(paused::end(folder, client, &name));
+        policy.run("activate tenants", end_pause).await?;
         let (record, mut left) = (
             TenantRecord::read(folder, &name)?,
             owed::in_target_of_copy(folder, &name)?,
@@ -57,7 +59,9 @@ fn changed_targets(folder: &JobFolder, state: &State) -> Result<BTreeSet<Collect
         .collect::<Result<_>>()?;
     for name in state.spec.identity.targets() {
         let name = CollectionName::parse(name)?;
-        if !owed::in_target_of_copy(folder, &name)?.is_empty() {
+        if !owed::in_target_of_copy(folder, &name)?.is_empty()
+            || !paused::recorded(folder, &name)?.is_empty()
+        {
             all.insert(name);
         }
     }

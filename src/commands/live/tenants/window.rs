@@ -1,6 +1,7 @@
 //! The inactive tenants that one lane has activated to read them.
 
 use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::quantizers;
 use crate::commands::live::tenants::owed;
 use crate::error::Result;
 use crate::journal::JobFolder;
@@ -36,6 +37,7 @@ impl Window {
             live.source(Fields::ListedKeys, self.tenants.clone())
                 .check_replica()
                 .await?;
+            Box::pin(quantizers::add_activated(live, folder, &self.tenants)).await?;
             self.is_checked = true;
         }
         Ok(())

@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::archive::Archive;
 use crate::catalog::DrillMark;
 use crate::commands::inventory::record;
+use crate::commands::live::indexes::UNREACHED;
 use crate::commands::restore::dangling::count_dangling;
 use crate::commands::restore::drill::recall::{self, Recall};
 use crate::commands::restore::drill::unproven::unproven;
@@ -114,7 +115,13 @@ impl Drill<'_> {
             }
             for found in vectors {
                 if let Some(least) = self.min_recall.filter(|least| found.recall < *least) {
-                    notes.push(format!("{found}, below --min-recall {least}"));
+                    let mut note = format!("{found}, below --min-recall {least}");
+                    if restored.verdict == Verdict::Complete {
+                        note += &format!(
+                            "; no object differs, and the missed neighbours are {UNREACHED}"
+                        );
+                    }
+                    notes.push(note);
                     verdict = Verdict::Different;
                 }
             }

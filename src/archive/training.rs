@@ -1,0 +1,105 @@
+//! Whether the PQ or SQ of a collection was trained when it was read.
+//!
+//! An archive records it among its notes, so that every release can read it. These texts are part of the format.
+
+use std::collections::BTreeMap;
+
+use crate::model::Tenant;
+
+const NOTE: &str = "quantizer: ";
+const STATES: [(Option<bool>, &str); 3] = [
+    (Some(true), "trained"),
+    (Some(false), "untrained"),
+    (None, "unknown"),
+];
+
+/// The state of the quantizer in each tenant. By default, nothing is known.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Training {
+    usual: Option<bool>,
+    exceptions: BTreeMap<Tenant, Option<bool>>,
+}
+
+impl Training {
+    /// From the states of all tenants that are read.
+    pub fn of(mut states: BTreeMap<Tenant, Option<bool>>) -> Self {
+        let tenants_in = |state: &Option<bool>| states.values().filter(|it| *it == state).count();
+        let usual = STATES.map(|it| it.0).into_iter().max_by_key(tenants_in);
+        let usual = usual.flatten();
+        states.retain(|_, state| *state != usual);
+        Training {
+            usual,
+            exceptions: states,
+        }
+    }
+
+    /// `None` if it is unknown.
+    pub fn is_trained(&self, tenant: &Tenant) -> Option<bool> {
+        *self.exceptions.get(tenant).unwrap_or(&self.usual)
+    }
+
+    /// For a selection of the objects. They may be too few to learn from, although the whole source was not.
+    pub fn of_selection(mut self) -> Self {
+        for state in self.exceptions.values_mut().chain([&mut self.usual]) {
+            *state = state.filter(|is_trained| !is_trained);
+        }
+        self
+    }
+
+    /// The notes for an archive.
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for (state, word) in STATES {
+            let named = self.exceptions.iter().filter(|it| *it.1 == state);
+            let names = Vec::from_iter(named.map(|it| it.0.as_str()));
+            if state.is_some() && state == self.usual {
+                notes.push(format!("{NOTE}{word}"));
+            } else if !names.is_empty() {
+                notes.push(format!("{NOTE}{word} in {}", names.join(" ")));
+            }
+        }
+        notes
+    }
+
+    /// What the notes of an archive say.
+    pub fn among(notes: &[String]) -> Self {
+        let mut found = Training::default();
+        for note in notes.iter().filter_map(|it| it.strip_prefix(NOTE)) {
+            let (word, names) = note.split_once(" in ").unwrap_or((note, ""));
+            let state = STATES.iter().find(|it| it.1 == word).and_then(|it| it.0);
+            if names.is_empty() {
+                found.usual = state;
+            }
+            let named = names.split_whitespace().map(Tenant::named);
+            found.exceptions.extend(named.map(|it| (it, state)));
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_notes_keep_the_state_of_every_tenant() {
+        let tenants = ["a", "in", "trained", "z"].map(Tenant::named);
+        for number in 0..81 {
+            let state = |at: usize| STATES[number / 3usize.pow(at as u32) % 3].0;
+            let states = BTreeMap::from_iter((0..4).map(|at| (tenants[at].clone(), state(at))));
+            let read = Training::among(&Training::of(states.clone()).notes());
+            for (tenant, state) in &states {
+                assert_eq!(read.is_trained(tenant), *state, "{states:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_the_exceptions_are_named() {
+        let states = [("a", true), ("b", false), ("c", false)];
+        let states = states.map(|(name, state)| (Tenant::named(name), Some(state)));
+        let notes = Training::of(states.into()).notes();
+        assert_eq!(notes, ["quantizer: trained in a", "quantizer: untrained"]);
+        assert_eq!(Training::of(BTreeMap::new()), Training::default());
+    }
+}

@@ -1,0 +1,72 @@
+//! What a copy knows about the quantizers of its source, and the training of a standby.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::archive::Training;
+use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::member::Member;
+use crate::commands::live::indexes::{Filled, SourceTraining, TrainingSink};
+use crate::commands::live::quantizers;
+use crate::commands::receiver::Likeness;
+use crate::error::Result;
+use crate::event::Event;
+use crate::job::Job;
+use crate::model::{Definition, Tenant};
+
+impl Member<'_> {
+    /// Records the state of the active tenants of the source.
+    pub(super) async fn record_training(&self) -> Result<()> {
+        quantizers::record(&self.seen.live, &self.target.folder, &self.seen.chosen).await
+    }
+
+    /// What the job has recorded about its source, by the tenants of the target.
+    pub(super) fn source_training(&self, facts: &MemberFacts) -> Result<SourceTraining> {
+        let (folder, name) = (self.target.folder.clone(), self.request.collection.clone());
+        let (tenants, meaning) = (self.copied(facts)?, self.training_in_target()?);
+        let in_target = Vec::from_iter(tenants.iter().map(|it| self.request.tenant_in_target(it)));
+        Ok(Box::new(move || {
+            let states = quantizers::recorded(&folder, &name, &tenants)?;
+            let states = in_target.iter().cloned().zip(states.into_values());
+            Ok(meaning.apply(Training::of(states.collect())))
+        }))
+    }
+
+    fn training_in_target(&self) -> Result<Likeness> {
+        let is_selection = self.request.subset.selects_objects();
+        self.target.likeness(&self.source_definition, is_selection)
+    }
+
+    /// Makes the sink of the first pass train.
+    pub(super) fn training<K>(
+        &self,
+        sink: K,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<TrainingSink<K>> {
+        let in_target =
+            |(tenant, count): &(Tenant, u64)| (self.request.tenant_in_target(tenant), *count);
+        let totals = Vec::from_iter(self.seen.counts.iter().map(in_target));
+        let (made, source) = (
+            &facts.created()?.made.definition,
+            self.source_training(facts)?,
+        );
+        self.target.training(sink, job, made, source, &totals)
+    }
+
+    /// Trains those of these tenants of a standby that the source has trained since. They must be active at both ends.
+    pub(super) async fn train_standby(&self, now: &Definition, tenants: Vec<Tenant>) -> Result<()> {
+        let Some(trainer) = self.target.trainer(now)?.filter(|_| !tenants.is_empty()) else {
+            return Ok(());
+        };
+        let (live, tenants) = (&self.seen.live, BTreeSet::from_iter(tenants));
+        let look = || Box::pin(quantizers::look(live, &tenants));
+        let states = live.policy.run("ask for the state of the indexes", look);
+        let states: BTreeMap<Tenant, Option<bool>> = states.await?;
+        let source = self.training_in_target()?.apply(Training::of(states));
+        let outcome = trainer.train(&source, Some(&tenants), Filled::Earlier);
+        for note in Box::pin(outcome).await?.notes {
+            self.session.reporter.event(&Event::Note(&note));
+        }
+        Ok(())
+    }
+}

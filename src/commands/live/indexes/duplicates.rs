@@ -1,0 +1,85 @@
+//! The two ways in which duplicates keep a search from reaching objects, although the index has them.
+//!
+//! In an HNSW graph, many equal vectors use up the connections of their neighbours, and so cut other objects off, whoever
+//! writes them. HFresh chooses a fixed number of candidates by one bit for each dimension, whatever the limit of the search
+//! (before 1.40). Near-duplicates have the same bits, so the object itself need not be among the candidates.
+
+use std::collections::BTreeSet;
+
+use crate::commands::live::indexes::IndexCheck;
+use crate::error::Result;
+use crate::model::Key;
+use crate::weaviate::{Client, Embedding, Hit, Index, Query};
+
+/// A healthy graph may not lead to every object if this many have the same value.
+pub(super) const CROWD: usize = 32;
+/// The cosine distance within which HFresh confuses vectors. On 1.39 it did up to 0.014.
+const NEAR: f32 = 0.05;
+
+/// The largest group of these results, which are sorted, that have the same distance.
+fn largest_tie(hits: &[Hit]) -> &[Hit] {
+    let ties = hits.chunk_by(|one, two| one.distance == two.distance);
+    ties.max_by_key(|it| it.len()).unwrap_or_default()
+}
+
+impl IndexCheck<'_> {
+    /// True if near-duplicates of a vector, whose own distance is `own`, have taken the place of every candidate.
+    pub(super) fn is_filled_by_duplicates(
+        &self,
+        (index, vector): (&Index, &Embedding),
+        own: f32,
+        hits: &[Hit],
+    ) -> bool {
+        let mut all = self.indexes.vectors.iter();
+        let index = all.find(|it| Index::Vector(it.name.clone()) == *index);
+        let Some((index, candidates)) = index.and_then(|it| Some((it, it.candidates?))) else {
+            return false;
+        };
+        let scale = match index.distance.as_str() {
+            "l2-squared" => 2.0 * vector.numbers.iter().map(|it| it * it).sum::<f32>(),
+            _ => 1.0,
+        };
+        let near = hits.iter().filter(|it| it.distance - own <= NEAR * scale);
+        // A few candidates may be other vectors, or deleted.
+        near.count() * 10 >= candidates.clamp(CROWD, super::PAGE) * 9
+    }
+
+    /// The size of the largest group of equal vectors that one wide search in the tenant of `key` shows; 0 if it is no crowd.
+    pub(super) async fn duplicates(
+        &self,
+        node: &Client,
+        key: &Key,
+        by: (&Index, &Embedding),
+    ) -> Result<usize> {
+        let place = (key.tenant.clone(), by.0.clone());
+        let known = self.duplicates.lock().get(&place).copied();
+        if let Some(count) = known {
+            return Ok(count);
+        }
+        let wide = Query {
+            with_distances: true,
+            ..self.query(key, by)
+        };
+        let hits = self.search(node, wide).await?.unwrap_or_default();
+        let (tie, mut count) = (largest_tie(&hits), 0);
+        if tie.len() >= CROWD {
+            // Different vectors can have the same distance, above all with `hamming`.
+            let some = tie[..2]
+                .iter()
+                .map(|it| Key::of(it.id).in_tenant(&key.tenant));
+            let (mut stored, mut values) = (self.read(BTreeSet::from_iter(some)), Vec::new());
+            while let Some(objects) = stored.next().await? {
+                values.extend(
+                    objects
+                        .into_iter()
+                        .filter_map(|mut it| it.values.remove(by.0)),
+                );
+            }
+            if matches!(&values[..], [one, two] if one.numbers == two.numbers) {
+                count = tie.len();
+            }
+        }
+        self.duplicates.lock().insert(place, count);
+        Ok(count)
+    }
+}

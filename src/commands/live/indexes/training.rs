@@ -1,0 +1,297 @@
+//! Trains the PQ and SQ of a target where its source had them trained, and nowhere else.
+//!
+//! A quantizer that has learnt from a few vectors spoils the recall of all later ones, and cannot be trained again. [`is_due`]
+//! decides for each tenant. An update of the definition trains every active tenant that has a vector, so the others are
+//! inactive meanwhile. Every request is retried on its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::archive::Training;
+use crate::commands::live::handle::{Fields, Handle};
+use crate::commands::live::identity::{Guard, first_witnesses};
+use crate::commands::live::indexes::queue::interval;
+use crate::commands::live::obligations::definition::active;
+use crate::commands::live::quantizers::how_to_train;
+use crate::commands::live::tenants::inactive::InactiveTenants;
+use crate::commands::live::tenants::paused;
+use crate::commands::session::Session;
+use crate::count::grouped;
+use crate::error::{Error, Kind, Reaction, Result};
+use crate::event::Event;
+use crate::journal::JobFolder;
+use crate::model::Tenant;
+use crate::weaviate::{Collection, Quantizers, ShardIndexes};
+
+/// How often the training is requested. A shard that has just been loaded ignores the request.
+const REQUESTS: u32 = 3;
+
+/// True if a tenant that holds this many objects is to be trained now. `is_whole` if the job writes no more of them.
+pub(super) fn is_due(source: Option<bool>, objects: u64, limit: u64, is_whole: bool) -> bool {
+    match source {
+        Some(true) => objects >= limit || is_whole && objects > 0,
+        Some(false) => false,
+        None => objects >= limit,
+    }
+}
+
+/// How far the job is with the tenants.
+#[derive(Clone, Copy)]
+pub(crate) enum Filled<'a> {
+    /// It still writes. Some tenants are known to end with these numbers of objects.
+    Partly(&'a BTreeMap<Tenant, u64>),
+    /// It has written all objects.
+    Wholly,
+    /// An earlier job has filled them, and later ones have changed them.
+    Earlier,
+}
+
+impl Filled<'_> {
+    pub(super) fn is_whole(self, tenant: &Tenant, objects: u64) -> bool {
+        match self {
+            Filled::Partly(totals) => totals.get(tenant).is_some_and(|total| objects >= *total),
+            Filled::Wholly | Filled::Earlier => true,
+        }
+    }
+}
+
+/// The outcome of [`Trainer::train`].
+#[derive(Default)]
+pub(crate) struct Trained {
+    /// True if the definition was updated.
+    pub is_changed: bool,
+    /// The tenants that are not due yet, with their numbers of objects.
+    pub waiting: BTreeMap<Tenant, u64>,
+    /// What may differ from the source, one sentence each.
+    pub notes: BTreeSet<String>,
+}
+
+/// Trains one collection, which belongs to the job.
+pub(crate) struct Trainer {
+    pub session: Session,
+    pub live: Handle,
+    pub quantizers: Quantizers,
+    pub folder: Arc<JobFolder>,
+    pub guard: Arc<Guard>,
+    pub inactive: Arc<InactiveTenants>,
+}
+
+impl Trainer {
+    /// Trains the active tenants that are due, or `only` some of them. The job must not write to the collection meanwhile.
+    pub async fn train(
+        &self,
+        source: &Training,
+        only: Option<&BTreeSet<Tenant>>,
+        filled: Filled<'_>,
+    ) -> Result<Trained> {
+        let (name, mut outcome) = (&self.live.name, Trained::default());
+        let _unchanged = self.inactive.freeze().await;
+        self.end_pause().await?;
+        let is_wanted = |it: &Tenant| source.is_trained(it) != Some(false);
+        if only.is_some_and(|only| !only.iter().any(is_wanted)) {
+            return Ok(outcome);
+        }
+        let shards = self.live.server().shard_indexes(name).await?;
+        let trained = self.trained(shards.as_deref());
+        if trained.is_none() && matches!(filled, Filled::Earlier) {
+            // Every sync would request it again.
+            return Ok(outcome);
+        }
+        let mut untrained = BTreeSet::from([Tenant::NONE]);
+        if self.live.definition.has_tenants()? {
+            untrained = BTreeSet::from_iter(active(&self.live.server().tenants(name).await?));
+        }
+        untrained = &untrained - &trained.unwrap_or_default();
+        let open = untrained.iter().filter(|it| is_wanted(it));
+        let open = open.filter(|it| only.is_none_or(|only| only.contains(*it)));
+        let has_queue = shards.iter().flatten().any(|it| it.has_queue);
+        let (limit, mut due) = (self.quantizers.limit(), BTreeSet::new());
+        for (tenant, objects) in self.count(open.cloned().collect()).await? {
+            let (state, is_whole) = (
+                source.is_trained(&tenant),
+                filled.is_whole(&tenant, objects),
+            );
+            if !is_due(state, objects, limit, is_whole) {
+                if objects > 0 && !has_queue && matches!(filled, Filled::Wholly) {
+                    outcome.notes.insert(self.untrained(&format!(
+                        "where it has fewer than {} objects (`trainingLimit`) and the state of the source is unknown",
+                        grouped(limit)
+                    )));
+                }
+                outcome.waiting.insert(tenant, objects);
+            } else if has_queue {
+                outcome.notes.extend((objects < limit).then(|| {
+                    format!(
+                        "the server has ASYNC_INDEXING, so it trains the {} compression only at {} objects (`trainingLimit`)",
+                        self.quantizers.names(),
+                        grouped(limit)
+                    )
+                }));
+            } else if objects < self.quantizers.least() {
+                outcome.notes.insert(self.untrained(TOO_FEW));
+            } else {
+                due.insert(tenant);
+            }
+        }
+        if !due.is_empty() {
+            let spared = Vec::from_iter(&untrained - &due);
+            outcome.is_changed = true;
+            match Box::pin(self.train_sparing(&due, spared, filled)).await {
+                Err(error) if error.reaction() == Reaction::Forbidden => {
+                    let why = "because the key may not update the schema or its tenants";
+                    outcome.notes.insert(self.untrained(why));
+                }
+                note => outcome.notes.extend(note?),
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// Activates the tenants that an interrupted training has left inactive.
+    pub async fn end_pause(&self) -> Result<()> {
+        let Handle { client, name, .. } = &self.live;
+        let end = || Box::pin(paused::end(&self.folder, client, name));
+        self.live.policy.run("activate tenants", end).await
+    }
+
+    /// Returns a note unless all are seen to be trained.
+    async fn train_sparing(
+        &self,
+        due: &BTreeSet<Tenant>,
+        mut spared: Vec<Tenant>,
+        filled: Filled<'_>,
+    ) -> Result<Option<String>> {
+        let (client, name, policy) = (&self.live.client, &self.live.name, &self.live.policy);
+        let doing = &format!("train the compression of `{name}`");
+        self.session.reporter.event(&Event::Stage { doing });
+        // An interrupted run may have requested it.
+        if self.wait().await?.is_some_and(|it| it.is_superset(due)) {
+            return Ok(None);
+        }
+        // The index of an emptied tenant may still hold vectors.
+        if !matches!(filled, Filled::Earlier) {
+            let counts = self.count(spared).await?.into_iter();
+            spared = counts.filter(|it| it.1 > 0).map(|it| it.0).collect();
+        }
+        policy
+            .run("check the collection", || self.guard.check())
+            .await?;
+        if !spared.is_empty() {
+            self.add_witness(due).await?;
+        }
+        let spared = Vec::from_iter(spared.iter().map(Tenant::to_string));
+        let pause = || Box::pin(paused::begin(&self.folder, client, name, &spared));
+        let outcome = match policy.run("deactivate tenants", pause).await {
+            Ok(()) => self.request(due).await,
+            Err(error) => Err(error),
+        };
+        if outcome
+            .as_ref()
+            .is_err_and(|it| it.kind() == Kind::Exhausted)
+        {
+            // The next run does it, so that this one does not wait for the server twice.
+            return outcome;
+        }
+        self.end_pause().await.and(outcome)
+    }
+
+    /// Only objects in active tenants identify the collection for the run after a crash.
+    async fn add_witness(&self, due: &BTreeSet<Tenant>) -> Result<()> {
+        let marks = self.guard.marks();
+        if marks
+            .witnesses
+            .iter()
+            .any(|it| due.contains(&it.key.tenant))
+        {
+            return Ok(());
+        }
+        let source = self.live.source(Fields::ListedKeys, due.first().cloned());
+        let found = first_witnesses(&self.live.policy, &source).await?;
+        self.guard
+            .change(|marks| marks.add(found.into_iter().take(2)))
+    }
+
+    async fn request(&self, due: &BTreeSet<Tenant>) -> Result<Option<String>> {
+        let (name, began) = (&self.live.name, Instant::now());
+        for _ in 0..REQUESTS {
+            // The objects may have added properties.
+            let Collection::Found(now) = self.live.server().collection(name).await? else {
+                let what = format!("collection `{name}` no longer exists");
+                return Err(Error::new(Kind::TargetRefused, what));
+            };
+            self.live.server().update(name, &now.value()?).await?;
+            match self.wait().await? {
+                Some(trained) if trained.is_superset(due) => return Ok(None),
+                Some(_) => {}
+                None => {
+                    let note = "the training of the compression was requested but not checked: the key lacks the permission read_nodes, or another vector is quantized too";
+                    return Ok(Some(note.to_owned()));
+                }
+            }
+            self.sleep(began, self.live.policy.first_delay).await?;
+            // Another replica may have begun only now.
+            if self.wait().await?.is_some_and(|it| it.is_superset(due)) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(self.untrained(TOO_FEW)))
+    }
+
+    /// Waits until no shard is read-only. Returns the trained tenants, if the server shows them.
+    async fn wait(&self) -> Result<Option<BTreeSet<Tenant>>> {
+        let (client, name, began) = (&self.live.client, &self.live.name, Instant::now());
+        loop {
+            let shards = self.live.server().shard_indexes(name).await?;
+            let is_busy = match &shards {
+                Some(shards) => shards.iter().any(ShardIndexes::is_read_only),
+                None => (client.read_only_shards(name).await).is_ok_and(|it| !it.is_empty()),
+            };
+            if !is_busy {
+                return Ok(self.trained(shards.as_deref()));
+            }
+            if (self.live.policy.patience).is_some_and(|patience| began.elapsed() > patience) {
+                let message = format!(
+                    "`{name}` is still read-only, probably because the server trains its compression"
+                );
+                return Err(Error::new(Kind::Exhausted, message)
+                    .with_hint("look at the server's log, or pass a longer --retry-for"));
+            }
+            self.sleep(began, Duration::ZERO).await?;
+            // The server answers, so the time of the training is no outage.
+            self.live.policy.progress.touch();
+        }
+    }
+
+    async fn sleep(&self, began: Instant, at_least: Duration) -> Result<()> {
+        let sleep = async {
+            tokio::time::sleep(interval(began).max(at_least)).await;
+            Ok(())
+        };
+        self.session.stop.cuts_short(sleep).await
+    }
+
+    fn trained(&self, shards: Option<&[ShardIndexes]>) -> Option<BTreeSet<Tenant>> {
+        self.quantizers.trained_by_update(shards?)
+    }
+
+    async fn count(&self, tenants: Vec<Tenant>) -> Result<Vec<(Tenant, u64)>> {
+        if tenants.is_empty() {
+            return Ok(Vec::new());
+        }
+        let counts = self.live.server().counts_of(&self.live.name, &tenants);
+        let counts = counts.await?;
+        Ok(tenants.into_iter().zip(counts).collect())
+    }
+
+    fn untrained(&self, why: &str) -> String {
+        let name = &self.live.name;
+        format!(
+            "the {} compression of `{name}` is not trained {why}; {}",
+            self.quantizers.names(),
+            how_to_train(name)
+        )
+    }
+}
+
+const TOO_FEW: &str = "where it has too few vectors for that";

@@ -1,0 +1,118 @@
+//! Finds out in which tenants the PQ or SQ of a source is trained, and keeps that in the folder of the job.
+//!
+//! Only active tenants tell, so a job adds the others when it activates them. The first answer counts, because a job that
+//! blocks writes may train its source later. No call retries, and each may be repeated.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::archive::tenants_hash;
+use crate::commands::live::handle::Handle;
+use crate::error::{Error, Kind, Result};
+use crate::job::JobKind;
+use crate::journal::JobFolder;
+use crate::model::{CollectionName, Tenant};
+use crate::sync::Mutex;
+use crate::weaviate::{Quantizers, Role};
+
+/// By a hash of the tenant, because the folder of an encrypted backup must name none.
+type Record = BTreeMap<String, bool>;
+
+/// Several lanes may add to a record at once.
+static ADDING: Mutex<()> = Mutex::new(());
+
+/// The end of a sentence about a quantizer that is not trained.
+pub(crate) fn how_to_train(name: &CollectionName) -> String {
+    format!(
+        "once it has typical data, send its unchanged schema with `PUT /v1/schema/{name}`, which trains every active tenant for good"
+    )
+}
+
+/// The state of each of these tenants; `None` where the server does not tell it. Empty without such a quantizer.
+pub(crate) async fn look(
+    live: &Handle,
+    tenants: &BTreeSet<Tenant>,
+) -> Result<BTreeMap<Tenant, Option<bool>>> {
+    let (client, name) = (&live.client, &live.name);
+    let Some(quantizers) = Quantizers::of(&live.definition)? else {
+        return Ok(BTreeMap::new());
+    };
+    let mut shards = client.shard_indexes(name).await?.unwrap_or_default();
+    let unloaded = shards.iter().filter(|it| !it.is_loaded());
+    let unloaded = &BTreeSet::from_iter(unloaded.map(|it| quantizers.tenant_of(it))) & tenants;
+    for tenant in &unloaded {
+        match client.first_keys(name, tenant, 1).await {
+            Err(error) if error.is_unavailable() => return Err(error),
+            // An application may have deleted or deactivated it.
+            _ => {}
+        }
+    }
+    if !unloaded.is_empty() {
+        shards = client.shard_indexes(name).await?.unwrap_or_default();
+    }
+    let states = quantizers.states(&shards);
+    let state = |tenant: &Tenant| (tenant.clone(), states.get(tenant).copied());
+    Ok(tenants.iter().map(state).collect())
+}
+
+/// Records the states of those of these tenants that are active.
+pub(crate) async fn record(live: &Handle, folder: &JobFolder, tenants: &[Tenant]) -> Result<()> {
+    let states = look(live, &tenants.iter().cloned().collect()).await?;
+    if states.is_empty() {
+        return Ok(());
+    }
+    let _adding = ADDING.lock();
+    let before = read(folder, &live.name)?;
+    let known = states.iter().filter_map(|it| Some((key(it.0), (*it.1)?)));
+    let mut all = Record::from_iter(known);
+    all.extend(before.clone().unwrap_or_default());
+    if before.as_ref() == Some(&all) {
+        return Ok(());
+    }
+    let text = serde_json::json!(all).to_string();
+    folder.save(&file_of(&live.name), text.as_bytes())
+}
+
+/// Adds tenants that the job has just activated, if it keeps a record of this collection.
+pub(crate) async fn add_activated(
+    live: &Handle,
+    folder: &JobFolder,
+    tenants: &[Tenant],
+) -> Result<()> {
+    let Some(known) = read(folder, &live.name)? else {
+        return Ok(());
+    };
+    // The target of a copy may have the name of its source.
+    let is_copy = folder.state()?.spec.identity.kind == JobKind::Copy;
+    let is_known = |tenant: &Tenant| known.contains_key(&key(tenant));
+    if is_copy && live.client.role() == Role::Target || tenants.iter().all(is_known) {
+        return Ok(());
+    }
+    record(live, folder, tenants).await
+}
+
+/// What the job has recorded of each of these tenants. A job of an earlier release has recorded nothing.
+pub(crate) fn recorded(
+    folder: &JobFolder,
+    name: &CollectionName,
+    tenants: &[Tenant],
+) -> Result<BTreeMap<Tenant, Option<bool>>> {
+    let known = read(folder, name)?.unwrap_or_default();
+    let state = |tenant: &Tenant| (tenant.clone(), known.get(&key(tenant)).copied());
+    Ok(tenants.iter().map(state).collect())
+}
+
+fn read(folder: &JobFolder, name: &CollectionName) -> Result<Option<Record>> {
+    let file = file_of(name);
+    let parsed = folder.text(&file)?.map(|text| serde_json::from_str(&text));
+    parsed.transpose().map_err(|cause| {
+        Error::new(Kind::JournalDamaged, format!("cannot read `{file}`")).with_cause(cause)
+    })
+}
+
+fn file_of(name: &CollectionName) -> String {
+    format!("quantizers-{name}")
+}
+
+fn key(tenant: &Tenant) -> String {
+    tenants_hash([tenant.as_str()]).chars().take(16).collect()
+}

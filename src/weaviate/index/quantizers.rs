@@ -1,0 +1,141 @@
+//! The quantizers that learn from the stored vectors: PQ and SQ in an HNSW index.
+//!
+//! Without `ASYNC_INDEXING`, only an update of the definition trains them. Any update does, for good, in every loaded shard
+//! that has a vector. The shard is read-only meanwhile. With `ASYNC_INDEXING`, the server trains at `trainingLimit`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::error::Result;
+use crate::model::{Definition, Tenant};
+use crate::weaviate::index::kinds::{Indexes, Learner};
+use crate::weaviate::index::state::ShardIndexes;
+
+/// Those of one collection.
+#[derive(Clone, Debug)]
+pub(crate) struct Quantizers {
+    /// By the name of the vector.
+    learners: BTreeMap<String, Learner>,
+    /// The number of vectors with a quantizer of any kind.
+    quantized: usize,
+    /// The number of shards that hold one tenant.
+    shards: u64,
+    has_tenants: bool,
+}
+
+impl Quantizers {
+    /// `None` if nothing needs training.
+    pub fn of(definition: &Definition) -> Result<Option<Self>> {
+        let Indexes {
+            vectors, shards, ..
+        } = Indexes::of(definition)?;
+        let quantizers = Quantizers {
+            quantized: vectors.iter().filter(|it| it.is_quantized).count(),
+            learners: vectors
+                .into_iter()
+                .filter_map(|it| Some((it.name, it.learner?)))
+                .collect(),
+            shards: shards.into(),
+            has_tenants: definition.has_tenants()?,
+        };
+        Ok((!quantizers.learners.is_empty()).then_some(quantizers))
+    }
+
+    /// Such as `PQ and SQ`.
+    pub fn names(&self) -> String {
+        let names = BTreeSet::from_iter(self.learners.values().map(|it| it.name));
+        Vec::from_iter(names).join(" and ")
+    }
+
+    /// True if both have the same kinds of quantizers.
+    pub fn are_like(&self, other: &Quantizers) -> bool {
+        self.names() == other.names()
+    }
+
+    /// The objects of a tenant with which each of its shards has about `trainingLimit`.
+    pub fn limit(&self) -> u64 {
+        self.for_each_shard(|it| it.limit).max(self.least())
+    }
+
+    /// The objects of a tenant without which a training fails.
+    pub fn least(&self) -> u64 {
+        self.for_each_shard(|it| it.least)
+    }
+
+    fn for_each_shard(&self, number: fn(&Learner) -> u64) -> u64 {
+        let most = self.learners.values().map(number).max();
+        most.unwrap_or(0).max(1).saturating_mul(self.shards)
+    }
+
+    /// The tenant of a shard.
+    pub fn tenant_of(&self, shard: &ShardIndexes) -> Tenant {
+        if self.has_tenants {
+            Tenant::named(&shard.name)
+        } else {
+            Tenant::NONE
+        }
+    }
+
+    /// Whether each tenant is trained, as far as its loaded shards agree and tell. A shard has one flag for all its vectors.
+    pub fn states(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
+        let mut states = self.flags(shards);
+        states.retain(|_, is_compressed| !*is_compressed || self.quantized == 1);
+        states
+    }
+
+    /// The tenants that an update has trained. It trains all vectors at once. `None` if the flag does not show that, because
+    /// another quantizer sets it from the start.
+    pub fn trained_by_update(&self, shards: &[ShardIndexes]) -> Option<BTreeSet<Tenant>> {
+        let trained = self.flags(shards).into_iter().filter(|it| it.1);
+        (self.quantized == self.learners.len()).then(|| trained.map(|it| it.0).collect())
+    }
+
+    fn flags(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
+        let mut flags = BTreeMap::new();
+        for shard in shards.iter().filter(|it| it.is_loaded()) {
+            let own = Some(shard.compressed);
+            let flag = flags.entry(self.tenant_of(shard)).or_insert(own);
+            *flag = flag.filter(|it| *it == shard.compressed);
+        }
+        let agreed = flags.into_iter();
+        agreed.filter_map(|it| Some((it.0, it.1?))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn with(kinds: &[&str]) -> Option<Quantizers> {
+        let vector = |kind: &&str| json!({"vectorIndexConfig": {*kind: {"enabled": true}}});
+        let named = kinds.iter().enumerate();
+        let vectors = Value::from_iter(named.map(|(at, it)| (format!("v{at}"), vector(it))));
+        let definition = json!({"class": "A", "vectorConfig": vectors});
+        Quantizers::of(&Definition::parse(definition.to_string()).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn the_flag_of_a_shard_counts_only_where_it_can_have_one_meaning() {
+        assert!(with(&["bq", "rq"]).is_none());
+        let (on, off) = (json!({"compressed": true}), json!({"compressed": false}));
+        let asleep = json!({"compressed": false, "loaded": false});
+        for (kinds, shards, state, is_updated) in [
+            (&["sq"][..], json!([on, on]), Some(true), Some(true)),
+            (&["sq"], json!([on, asleep]), Some(true), Some(true)),
+            (&["sq"], json!([off]), Some(false), Some(false)),
+            (&["sq"], json!([on, off, on]), None, Some(false)),
+            (&["sq"], json!([asleep]), None, Some(false)),
+            (&["sq", "pq"], json!([on]), None, Some(true)),
+            (&["sq", "pq"], json!([off]), Some(false), Some(false)),
+            (&["sq", "bq"], json!([on]), None, None),
+        ] {
+            let (quantizers, case) = (with(kinds).unwrap(), format!("{kinds:?} {shards}"));
+            let shards: Vec<ShardIndexes> = serde_json::from_value(shards).unwrap();
+            let found = quantizers.states(&shards).get(&Tenant::NONE).copied();
+            assert_eq!(found, state, "{case}");
+            let updated = quantizers.trained_by_update(&shards);
+            assert_eq!(updated.map(|it| !it.is_empty()), is_updated, "{case}");
+        }
+    }
+}

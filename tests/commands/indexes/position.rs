@@ -1,0 +1,99 @@
+//! The check of the indexes continues where a killed run has left it, and shows how far it is.
+
+use std::sync::{Arc, Mutex, OnceLock};
+
+use elysiactl::commands;
+use elysiactl::event::{Event, Reporter};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use support::Fixture;
+use support::program::World;
+
+use super::{back_up, world_with};
+
+const SEARCH: (&str, &str) = ("POST", "/v1/graphql");
+/// Two steps of the check.
+const OBJECTS: usize = 4_100;
+
+/// Kills the command at its first search after it has saved a position. Then the first and the last object vanish from the
+/// index, as only a crash of the server could make them.
+fn killed_in_the_check(is_copy: bool) -> (World, String) {
+    let world = world_with(&json!({"vectorIndexType": "flat"}));
+    world.store().fill("Article", OBJECTS, 2, 1);
+    let words = if is_copy {
+        "col copy Article Copy".to_owned()
+    } else {
+        back_up(&world, "")
+    };
+    // A rate limit makes a job check its indexes, and costs less than a comparison.
+    let (words, victim) = (
+        format!("{words} --rate 1000000 --resume"),
+        Arc::new(OnceLock::new()),
+    );
+    for number in 1..100 {
+        let (jobs, victim) = (world.state_dir().join("jobs"), victim.clone());
+        world.at_request(number, SEARCH, move || {
+            let mut jobs = std::fs::read_dir(jobs).into_iter().flatten().flatten();
+            let pid: &Mutex<Option<Pid>> = victim.wait();
+            if jobs.any(|job| job.path().join("searched-Copy").exists())
+                && let Some(pid) = pid.lock().unwrap().take()
+            {
+                kill_process(pid, Signal::KILL).unwrap();
+            }
+        });
+    }
+    let running = world.start(&words);
+    victim.get_or_init(|| Mutex::new(Pid::from_raw(running.pid())));
+    assert_eq!(running.wait().code, None);
+    let all = world.store().dump("Copy");
+    let ends = [all[0].id, all[OBJECTS - 1].id];
+    world.store().unindex("Copy", "", &ends, None);
+    (world, words)
+}
+
+#[test]
+fn the_check_continues_after_a_kill() {
+    for is_copy in [false, true] {
+        let (world, words) = killed_in_the_check(is_copy);
+        let first = world.store().dump("Copy")[0].id;
+        world.run(&words).with(0);
+        assert_eq!(world.store().unfindable("Copy"), [(String::new(), first)]);
+    }
+}
+
+#[test]
+fn the_check_starts_over_if_the_server_has_restarted() {
+    let (world, words) = killed_in_the_check(false);
+    world.store().crash(1);
+    world.run(&words).with(0);
+    assert_eq!(world.store().unfindable("Copy"), []);
+}
+
+/// The progress of the check of the indexes.
+#[derive(Default)]
+struct Steps(Mutex<(bool, Vec<Progress>)>);
+
+/// The objects that are checked, and their total.
+type Progress = (u64, Option<u64>);
+
+impl Reporter for Steps {
+    fn event(&self, event: &Event<'_>) {
+        let (is_checking, steps) = &mut *self.0.lock().unwrap();
+        match event {
+            Event::Stage { doing } => *is_checking = doing.starts_with("check that searches"),
+            Event::Compared { objects, total } if *is_checking => steps.push((*objects, *total)),
+            _ => {}
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_check_knows_its_total() {
+    let fixture = Fixture::with_objects(4_500).start().await;
+    let mut request = fixture.restore_request(&fixture.archive().await, "Copy");
+    let (mut session, steps) = (fixture.session("state"), Arc::new(Steps::default()));
+    (request.verify, session.reporter) = (true, steps.clone());
+    commands::restore(&session, &request).await.unwrap();
+    let expected = [4_000, 4_500].map(|done| (done, Some(4_500)));
+    assert_eq!(steps.0.lock().unwrap().1, expected);
+}

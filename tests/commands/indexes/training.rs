@@ -1,0 +1,254 @@
+//! PQ and SQ are trained in the target where they were in the source.
+
+use std::sync::mpsc;
+
+use elysiactl::sandbox::{Activity, Settings};
+use serde_json::{Value, json};
+use support::program::{Moment, World};
+
+use super::{assert_says, back_up, says, world_with};
+
+const UPDATE: (&str, &str) = ("PUT", "/v1/schema/Copy");
+const SMALL: &str = "--batch-size 10 --workers 1";
+const COPY: &str = "col copy Article Copy";
+const HOW: &str = "send its unchanged schema with `PUT /v1/schema/";
+
+fn sq(limit: u64) -> Value {
+    json!({"vectorIndexConfig": {"sq": {"enabled": true, "trainingLimit": limit}}})
+}
+
+/// `Article` with 50 objects.
+fn source(limit: u64, is_trained: bool) -> World {
+    let world = world_with(&sq(limit));
+    world.store().fill("Article", 50, 4, 1);
+    if is_trained {
+        world.store().train("Article");
+    }
+    world
+}
+
+/// `Article` with 30 objects in each tenant. Those whose names end in `t` are trained, and those with an `i` are inactive.
+fn with_tenants(limit: u64, tenants: &[&str]) -> World {
+    let mut settings = sq(limit);
+    settings["multiTenancyConfig"] = json!({"enabled": true});
+    let world = world_with(&settings);
+    let set_states = |is_active: fn(&str) -> bool| {
+        for tenant in tenants {
+            let state = [Activity::Cold, Activity::Hot][usize::from(is_active(tenant))];
+            world.store().add_tenant("Article", tenant, state);
+            world.store().set_activity("Article", tenant, state);
+        }
+    };
+    set_states(|_| true);
+    world.store().fill("Article", 30 * tenants.len(), 4, 1);
+    set_states(|it| it.ends_with('t'));
+    world.store().train("Article");
+    set_states(|it| !it.contains('i'));
+    world
+}
+
+fn is_trained(world: &World) -> bool {
+    !world.store().compressed_shards("Copy").is_empty()
+}
+
+fn updates(world: &World) -> usize {
+    let all = world.writes();
+    all.iter().filter(|it| *it == "PUT /v1/schema/Copy").count()
+}
+
+#[track_caller]
+fn assert_like_source(world: &World) {
+    let (store, names) = (world.store(), ["Article", "Copy"]);
+    let [source, copy] = names.map(|name| {
+        let mut trained = store.compressed_shards(name);
+        trained.sort();
+        (trained, store.tenants(name), store.count(name))
+    });
+    assert_eq!(copy, source);
+    assert_eq!(store.unfindable("Copy"), []);
+}
+
+#[test]
+fn the_target_is_trained_only_if_the_source_was() {
+    for (limit, was_trained) in [(20, false), (1_000, false), (1_000, true)] {
+        for flags in [None, Some(""), Some("--format jsonl --differential")] {
+            let world = source(limit, was_trained);
+            let words = flags.map_or(COPY.to_owned(), |it| back_up(&world, it));
+            let ended = world.run(&format!("{words} {SMALL}")).with(0);
+            assert_eq!(is_trained(&world), was_trained, "{limit} {words}");
+            assert!(!says(&ended, HOW), "{ended:#?}");
+        }
+    }
+}
+
+#[test]
+fn the_training_comes_as_soon_as_the_target_holds_the_limit() {
+    for is_copy in [false, true] {
+        let world = source(20, true);
+        let words = if is_copy {
+            COPY.to_owned()
+        } else {
+            back_up(&world, "")
+        };
+        let (store, (tell, told)) = (world.store().clone(), mpsc::channel());
+        world.at_request(1, UPDATE, move || tell.send(store.count("Copy")).unwrap());
+        world.run(&format!("{words} {SMALL}")).with(0);
+        assert_eq!(told.try_recv(), Ok(20));
+        assert_eq!(updates(&world), 1);
+        assert!(is_trained(&world));
+    }
+}
+
+#[test]
+fn a_resumed_job_counts_what_the_earlier_run_has_written() {
+    let world = source(30, true);
+    let words = format!("{} {SMALL} --resume", back_up(&world, ""));
+    world.run_killed(&words, 3, ("POST", "/v1/batch/objects"), Moment::Before);
+    let (store, (tell, told)) = (world.store().clone(), mpsc::channel());
+    world.at_request(1, UPDATE, move || tell.send(store.count("Copy")).unwrap());
+    world.run(&words).with(0);
+    assert_eq!(told.try_recv(), Ok(30));
+}
+
+#[test]
+fn an_unknown_source_is_trained_only_from_the_limit_on() {
+    for (limit, is_due) in [(50, true), (51, false)] {
+        // The quantizer comes from a patch.
+        let world = World::with(50);
+        std::fs::write(world.at("patch.json"), sq(limit).to_string()).unwrap();
+        let ended = world.run(&format!("{COPY} --schema-patch patch.json"));
+        assert_eq!(says(&ended.with(0), HOW), !is_due);
+        assert_eq!(is_trained(&world), is_due);
+
+        // The flag of the source has two possible meanings.
+        let mut vector = sq(limit);
+        vector["vectorizer"] = json!({"none": {}});
+        vector["vectorIndexType"] = "hnsw".into();
+        let world = World::new(Settings::default());
+        let definition = json!({"class": "Article", "vectorConfig": {"a": vector, "b": vector}});
+        world.store().create(&definition).unwrap();
+        let object = |at: u8| json!({"class": "Article", "vectors": {"a": [1, at], "b": [at, 1]}});
+        let body = json!({"objects": Vec::from_iter((0..50).map(object))}).to_string();
+        support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
+        world.store().train("Article");
+        let ended = world.run(&back_up(&world, "")).with(0);
+        assert_eq!(says(&ended, HOW), !is_due, "{ended:#?}");
+        assert_eq!(is_trained(&world), is_due);
+    }
+}
+
+#[test]
+fn a_few_selected_objects_train_nothing() {
+    let world = source(1_000, true);
+    let id = world.store().dump("Article")[0].id;
+    let ended = world.run(&format!("{} --ids {id}", back_up(&world, "")));
+    assert_says(&ended.with(0), HOW);
+    assert!(!is_trained(&world));
+}
+
+#[test]
+fn an_alias_that_has_outlived_its_collection_does_not_prevent_the_training() {
+    let world = source(1_000, true);
+    let restore = back_up(&world, "");
+    world.store().fill("Copy", 1, 4, 1);
+    world.store().add_alias("Live", "Copy");
+    support::send(world.sandbox.addr(), "DELETE", UPDATE.1, "");
+    assert_eq!(world.store().aliases()["Live"], "Copy");
+    world.run(&restore).with(0);
+    assert!(is_trained(&world));
+}
+
+#[test]
+fn each_tenant_is_trained_as_in_the_source() {
+    let many = Vec::from_iter((0..20).map(|at| format!("i{at:02}{}", ["t", "u"][at % 2])));
+    let many = Vec::from_iter(many.iter().map(String::as_str).chain(["a", "zt"]));
+    for tenants in [&["a", "bt", "c", "di", "eit", "ft"][..], &many] {
+        for (limit, is_copy) in [(20, false), (20, true), (1_000, false), (1_000, true)] {
+            let world = with_tenants(limit, tenants);
+            let words = if is_copy {
+                format!("{COPY} --activate-tenants")
+            } else {
+                back_up(&world, "--activate-tenants")
+            };
+            let ended = world.run(&format!("{words} --batch-size 10")).with(0);
+            assert!(!says(&ended, HOW), "{ended:#?}");
+            assert_like_source(&world);
+        }
+    }
+}
+
+#[test]
+fn a_kill_during_the_training_leaves_no_tenant_inactive_or_wrongly_trained() {
+    // The prefix matches the pause of the other tenants, the update, and the end of the pause.
+    for number in 1..=3 {
+        for (limit, next) in [(20, "resume"), (1_000, "resume"), (20, "cancel")] {
+            let world = with_tenants(limit, &["a", "b", "c", "dt"]);
+            let words = format!("{} {SMALL}", back_up(&world, ""));
+            let moment = if number == 3 {
+                Moment::Before
+            } else {
+                Moment::After
+            };
+            assert_eq!(world.run_killed(&words, number, UPDATE, moment).code, None);
+            assert_eq!(world.store().tenants("Copy")["a"], Activity::Cold);
+            let job = world.unfinished().unwrap();
+            world.run(&format!("jobs {next} {job}")).with(0);
+            assert_eq!(
+                world.store().tenants("Copy"),
+                world.store().tenants("Article")
+            );
+            if next == "resume" {
+                assert_like_source(&world);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_standby_follows_the_training_of_its_source() {
+    let world = with_tenants(20, &["a", "b", "ct"]);
+    let sync = format!("{COPY} --sync --activate-tenants");
+    world.run(&sync).with(0);
+    assert_like_source(&world);
+    world.store().set_activity("Article", "a", Activity::Cold);
+    world.store().train("Article");
+    world.store().set_activity("Article", "a", Activity::Hot);
+    for _ in 0..2 {
+        world.run(&sync).with(0);
+        assert_like_source(&world);
+        assert_eq!(updates(&world), 2);
+    }
+}
+
+#[test]
+fn a_clear_warns_only_of_a_compression_that_was_trained() {
+    for (method, was_trained) in [("by-id", true), ("auto", true), ("auto", false)] {
+        let world = source(20, was_trained);
+        let ended = world.run(&format!("col clear Article --force --method {method}"));
+        let (ended, is_lost) = (ended.with(0), was_trained && method == "auto");
+        assert_eq!(
+            says(&ended, "trained SQ compression"),
+            is_lost,
+            "{ended:#?}"
+        );
+        assert_eq!(says(&ended, HOW), is_lost);
+    }
+}
+
+#[test]
+fn a_clear_does_not_train_on_what_applications_write_first() {
+    let mut settings = sq(20);
+    settings["multiTenancyConfig"] = json!({"enabled": true, "autoTenantCreation": true});
+    let world = world_with(&settings);
+    world.store().add_tenant("Article", "a", Activity::Hot);
+    world.store().fill("Article", 5, 4, 1);
+    let (before, store) = (world.store().definition("Article"), world.store().clone());
+    world.at_request(1, ("PUT", "/v1/schema/Article"), move || {
+        store.fill("Article", 1, 4, 2)
+    });
+    world
+        .run("col clear Article --force --method recreate")
+        .with(0);
+    assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
+    assert_eq!(world.store().definition("Article"), before);
+}
