@@ -309,6 +309,33 @@ fn a_cancellation_after_the_switch_of_a_move_deactivates_tenants_as_in_the_sourc
 }
 
 #[test]
+fn a_merge_keeps_an_object_that_was_created_while_its_node_was_down() {
+    let (cluster, id) = (cluster(), sample_id(NAME, 1, 0));
+    let world = World::over(Settings::default(), cluster.node(3));
+    let archive = world.run("col backup Article -o b").with(0).path();
+    let mut later = (*cluster.object(NAME, "", id).unwrap()).clone();
+    cluster.put(NAME, "", id, None);
+    cluster.advance_clock(Duration::from_mins(2));
+    later.updated += 60_000;
+    later.properties = json!({"title": "later"}).to_string().into();
+    cluster.set_down(3, true);
+    cluster.put(NAME, "", id, Some(later));
+    cluster.set_down(3, false);
+    let merge = format!(
+        "col restore {} --merge --on-conflict newer --force",
+        archive.display()
+    );
+    world.run(&merge).with(0);
+    assert!(
+        cluster
+            .object(NAME, "", id)
+            .unwrap()
+            .properties
+            .contains("later")
+    );
+}
+
+#[test]
 fn an_insertion_and_a_deletion_do_not_hide_an_object_that_a_replica_lacks() {
     let cluster = cluster_with_a_stale_node();
     let deleted = sample_id(NAME, 1, 0);

@@ -15,9 +15,9 @@ const SEARCH: (&str, &str) = ("POST", "/v1/graphql");
 /// Two steps of the check.
 const OBJECTS: usize = 4_100;
 
-/// Kills the command at its first search after it has saved a position. Then the first and the last object vanish from the
-/// index, as only a crash of the server could make them.
-fn killed_in_the_check(is_copy: bool) -> (World, String) {
+/// Kills the command at its first search after it has saved a position. Then the object at this place in the order of ids
+/// vanishes from the index, as only a crash of the server could make it.
+fn killed_in_the_check(is_copy: bool, hole: usize) -> (World, String) {
     let world = world_with(&json!({"vectorIndexType": "flat"}));
     world.store().fill("Article", OBJECTS, 2, 1);
     let words = if is_copy {
@@ -27,7 +27,7 @@ fn killed_in_the_check(is_copy: bool) -> (World, String) {
     };
     // A rate limit makes a job check its indexes, and costs less than a comparison.
     let (words, victim) = (
-        format!("{words} --rate 1000000 --resume"),
+        format!("{words} --rate 1000000/s --resume"),
         Arc::new(OnceLock::new()),
     );
     for number in 1..100 {
@@ -45,25 +45,27 @@ fn killed_in_the_check(is_copy: bool) -> (World, String) {
     let running = world.start(&words);
     victim.get_or_init(|| Mutex::new(Pid::from_raw(running.pid())));
     assert_eq!(running.wait().code, None);
-    let all = world.store().dump("Copy");
-    let ends = [all[0].id, all[OBJECTS - 1].id];
-    world.store().unindex("Copy", "", &ends, None);
+    let id = world.store().dump("Copy")[hole].id;
+    world.store().unindex("Copy", "", &[id], None);
     (world, words)
 }
 
 #[test]
 fn the_check_continues_after_a_kill() {
     for is_copy in [false, true] {
-        let (world, words) = killed_in_the_check(is_copy);
-        let first = world.store().dump("Copy")[0].id;
-        world.run(&words).with(0);
-        assert_eq!(world.store().unfindable("Copy"), [(String::new(), first)]);
+        // The first step has 4,000 objects, and is not repeated.
+        for (hole, left) in [(3_999, 1), (4_000, 0)] {
+            let (world, words) = killed_in_the_check(is_copy, hole);
+            world.run(&words).with(0);
+            let missed = world.store().unfindable("Copy");
+            assert_eq!(missed.len(), left, "{words}: {hole}");
+        }
     }
 }
 
 #[test]
 fn the_check_starts_over_if_the_server_has_restarted() {
-    let (world, words) = killed_in_the_check(false);
+    let (world, words) = killed_in_the_check(false, 0);
     world.store().crash(1);
     world.run(&words).with(0);
     assert_eq!(world.store().unfindable("Copy"), []);

@@ -2,8 +2,8 @@
 
 import collections
 
-# A listing of at most so many objects identifies the collection.
-WITNESSES = 16
+# The sizes of listings that are only samples: small ones identify the collection, and one shows the length of its vectors.
+SAMPLES = {*range(17), 50}
 
 
 def last_writes(writes):
@@ -18,7 +18,7 @@ def last_writes(writes):
 
 def first_read(reads, cutoff):
     """A listing also shows objects beyond those that the job wants, so the one counts that begins closest to the object."""
-    listings = [it for it in reads if it.limit > WITNESSES and it.start < cutoff]
+    listings = [it for it in reads if it.limit not in SAMPLES and it.start < cutoff]
     return max(listings, key=lambda it: (it.span[1], -it.start), default=None)
 
 
@@ -60,6 +60,6 @@ def judge(command, ledger, tenant_of, stored, record):
             counts[why or "LOST"] += 1
             if why is None:
                 near = [it for it in record if (it.is_write and key in it.ids) or it.reads(tenant, key)]
-                times = " ".join(f"{'write' if it.is_write else 'read'}@{it.start - write.end:+.3f}" for it in near)
+                times = " ".join(f"{'write' if it.is_write else f'read {it.limit}'}@{it.start - write.end:+.3f}" for it in near)
                 lost.append(f"{key}: wrote {write.fields}, found {found}; the job: {times}")
     return counts, lost

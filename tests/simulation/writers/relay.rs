@@ -119,13 +119,14 @@ impl Request {
         self.path.split(['/', '?']).nth(4)?.parse().ok()
     }
 
-    /// Where a listing begins. `None` for other requests, and for the few objects that identify a collection.
+    /// Where a listing begins. `None` for other requests, and for the samples that identify a collection or show the length
+    /// of its vectors.
     pub fn listing_start(&self) -> Option<u128> {
         let after = self
             .parameter("after")
             .and_then(|it| Uuid::parse_str(it).ok());
-        (self.parameter("limit")?.parse::<u32>().ok()? > 16)
-            .then(|| after.unwrap_or_default().as_u128())
+        let limit: u32 = self.parameter("limit")?.parse().ok()?;
+        (limit > 16 && limit != 50).then(|| after.unwrap_or_default().as_u128())
     }
 
     /// The objects that it writes or deletes.

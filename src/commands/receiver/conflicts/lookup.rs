@@ -154,7 +154,10 @@ impl ExistingObjects {
                 .source(Fields::Keys, [of_tenant[0].tenant.clone()]);
             let most = (of_tenant.len() * MAX_DENSITY).max(PAGE.objects as usize);
             let pages = match pages_of(&ids, of_tenant, most).await? {
-                Some(pages) => pages,
+                Some(mut pages) => {
+                    pages.extend(self.unlisted(&ids, of_tenant, &pages).await?);
+                    pages
+                }
                 None => vec![ids.these(of_tenant).await?],
             };
             for page in pages {
@@ -182,14 +185,35 @@ impl ExistingObjects {
             .filter(|key| there.contains(key))
             .cloned()
             .collect();
-        match both.len() {
-            0 => Ok(Vec::new()),
+        let mut pages = match both.len() {
+            0 => Vec::new(),
             // A range is one request; single objects may be one request each.
-            count if there.len() <= 2 * count => Ok(pages_of(&objects, keys, usize::MAX)
+            count if there.len() <= 2 * count => pages_of(&objects, keys, usize::MAX)
                 .await?
-                .unwrap_or_default()),
-            _ => Ok(vec![objects.these(&both).await?]),
+                .unwrap_or_default(),
+            _ => vec![objects.these(&both).await?],
+        };
+        pages.extend(self.unlisted(&objects, keys, &listed).await?);
+        Ok(pages)
+    }
+
+    /// A replica does not list an object that was created while it was down. So unless the job knows that there was no
+    /// outage, the keys that a listing lacks are requested by their ids.
+    async fn unlisted(
+        &self,
+        source: &CollectionSource,
+        keys: &[Key],
+        listed: &[Page],
+    ) -> Result<Option<Page>> {
+        if !self.live.client.checks_replicas(&self.name) || self.mender.outages() == Some(0) {
+            return Ok(None);
         }
+        let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();
+        let others = Vec::from_iter(keys.iter().filter(|key| !there.contains(key)).cloned());
+        if others.is_empty() {
+            return Ok(None);
+        }
+        Box::pin(source.these(&others)).await.map(Some)
     }
 }
 
