@@ -31,7 +31,12 @@ impl Member<'_> {
             .target
             .likeness(archive.last_definition(), is_selection)?;
         let recorded = archive.trailer().map(|it| Training::among(&it.notes));
-        Ok(likeness.apply(recorded.unwrap_or_default()))
+        let mut recorded = recorded.unwrap_or_default();
+        if let Some(moved) = archive.tenant_move() {
+            let state = recorded.is_trained(&moved.from);
+            recorded = Training::of([(moved.to.clone(), state)].into());
+        }
+        Ok(likeness.apply(recorded))
     }
 
     /// Makes the sink of the first pass train.

@@ -252,3 +252,15 @@ fn a_clear_does_not_train_on_what_applications_write_first() {
     assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
     assert_eq!(world.store().definition("Article"), before);
 }
+
+#[test]
+fn a_tenant_that_gets_another_name_keeps_its_state() {
+    for (tenants, is_wanted) in [(["at", "b", "c"], true), (["a", "bt", "ct"], false)] {
+        let world = with_tenants(1_000, &tenants);
+        let (restore, moved) = (back_up(&world, ""), tenants[0]);
+        world
+            .run(&format!("{restore} --tenant {moved} --tenant-for-all new"))
+            .with(0);
+        assert_eq!(is_trained(&world), is_wanted, "{moved}");
+    }
+}
