@@ -107,7 +107,8 @@ mod tests {
         let text = wrapped(&format!("  hint: run `{command}` again"), 40);
         assert!(text.lines().all(|it| columns(it) <= 40), "{text}");
         assert!(text.starts_with("  hint: run\n    `elysiactl "), "{text}");
-        let shown = text.split('`').nth(1).unwrap();
-        assert_eq!(shlex::split(shown), shlex::split(command));
+        // A shell removes a backslash together with the end of its line.
+        let shown = text.split('`').nth(1).unwrap().replace("\\\n", "");
+        assert_eq!(shlex::split(&shown), shlex::split(command));
     }
 }

@@ -35,6 +35,14 @@ pub struct JobFolder {
 }
 
 impl JobFolder {
+    /// The name of a file about one collection. The name of a collection alone may be as long as that of a file can be.
+    pub(crate) fn file_about(topic: &str, collection: &str) -> String {
+        match collection.len() {
+            0..=200 => format!("{topic}-{collection}"),
+            _ => format!("{topic}-{}", blake3::hash(collection.as_bytes()).to_hex()),
+        }
+    }
+
     pub(super) fn locked(id: JobId, path: PathBuf, lock: Lock, hooks: Hooks) -> Self {
         JobFolder {
             id,

@@ -344,3 +344,52 @@ fn one_file_of_a_folder_is_not_taken_for_its_archive() {
     }
     world.run(&format!("col verify {archive}")).with(0);
 }
+
+#[test]
+fn a_command_over_many_collections_prints_a_line_for_each_and_a_refusal_once() {
+    let world = World::with(0);
+    for name in ["A", "B", "C"] {
+        world.store().fill(name, 5, 4, 1);
+    }
+    let plans = world
+        .run("col backup A B C -o out --dry-run")
+        .with(0)
+        .stdout;
+    assert_eq!(plans.matches(": 5 objects, about ").count(), 3, "{plans}");
+    assert_eq!(plans.matches("  output ").count(), 1, "{plans}");
+    assert!(plans.contains("\ntotal: 3 plans, 15 objects;"), "{plans}");
+
+    let said = world.run("col backup A B C -o out --verify").with(0).stderr;
+    assert_eq!(said.matches("done: backup of").count(), 3, "{said}");
+    assert!(
+        said.contains("\ntotal: 3 jobs done, 15 objects, "),
+        "{said}"
+    );
+
+    let refused = world.run("backups drill --from out");
+    let said = &refused.stderr;
+    assert_ne!(refused.code, Some(0));
+    assert_eq!(
+        said.matches("a drill needs the memory").count(),
+        1,
+        "{said}"
+    );
+    assert!(
+        said.contains("`A`, `B` failed, too, for the reason below"),
+        "{said}"
+    );
+}
+
+#[test]
+fn an_unknown_distance_in_a_file_is_refused_before_a_collection_is_created() {
+    let world = World::with(0);
+    let schema = serde_json::json!({"class": "Odd", "vectorIndexConfig": {"distance": "euclid"}});
+    let file = serde_json::json!({"schema": schema, "objects": []});
+    std::fs::write(world.at("odd.json"), file.to_string()).unwrap();
+    let said = world.run("col restore odd.json").with(2).stderr;
+    assert!(
+        said.contains("the distance `euclid` does not exist"),
+        "{said}"
+    );
+    assert_eq!(world.writes(), Vec::<String>::new());
+}

@@ -47,7 +47,7 @@ pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
 pub(super) const IGNORED: &[(&str, &str)] = &[
     ("col create", "replication-factor shards vectorizer"),
     ("col restore", "all exclude switch-alias"),
-    ("col copy", "tenant-for-all"),
+    ("col copy", "tenant-for-all coerce-dates"),
     ("col check", "tenant skip-inactive resume"),
     ("backups check", "exclude"),
     ("backups drill", "from exclude resume skip-references"),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::cli::numbers;
 use crate::count::counted;
 use crate::event::Event;
-use crate::job::Verdict;
+use crate::job::{JobKind, Verdict};
 
 /// The sum of the jobs that have reached their end.
 #[derive(Default)]
@@ -14,10 +14,17 @@ pub(super) struct Total {
     not_done: u64,
     objects: u64,
     bytes: u64,
+    /// Objects are added up only over jobs of one kind. A clear and its backup count the same ones.
+    kinds: Vec<JobKind>,
 }
 
 impl Total {
     pub fn update(&mut self, event: &Event<'_>) {
+        if let Event::Started { kind, .. } = event
+            && !self.kinds.contains(kind)
+        {
+            self.kinds.push(*kind);
+        }
         if let Event::Finished { summary, .. } = event {
             match summary.verdict {
                 Verdict::Complete => self.done += 1,
@@ -34,8 +41,10 @@ impl Total {
         if self.not_done > 0 {
             parts.push(format!("{} incomplete or different", self.not_done));
         }
-        parts.push(counted(self.objects, "object"));
-        parts.extend((self.bytes > 0).then(|| numbers::bytes(self.bytes)));
+        if self.kinds.len() == 1 {
+            parts.push(counted(self.objects, "object"));
+            parts.extend((self.bytes > 0).then(|| numbers::bytes(self.bytes)));
+        }
         parts.push(numbers::duration(took));
         (self.done + self.not_done > 1).then(|| format!("total: {}", parts.join(", ")))
     }

@@ -64,7 +64,7 @@ fn stdout_has_only_the_path_and_messages_are_on_stderr() {
     assert_eq!(run.stdout.text(), "./backups/A.json\n");
     assert_eq!(
         run.stderr.text(),
-        "started: backup of `A`\nwarning: careful\ndone: backup of `A`: 0 objects, 0ms\n"
+        "warning: careful\ndone: backup of `A`: 0 objects, 0ms\n"
     );
 }
 

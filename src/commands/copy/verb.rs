@@ -322,6 +322,7 @@ impl Verb for Copy<'_> {
                 .expecting(expected)
                 .across(is_far, FarSource::PAGES));
         }
+        sync::sync_referenced(&self.members).await?;
         let doing = "write the references";
         self.session.reporter.event(&Event::Stage { doing });
         let mut ends = Vec::new();

@@ -110,7 +110,7 @@ fn read(folder: &JobFolder, name: &CollectionName) -> Result<Option<Record>> {
 }
 
 fn file_of(name: &CollectionName) -> String {
-    format!("quantizers-{name}")
+    JobFolder::file_about("quantizers", name.as_str())
 }
 
 fn key(tenant: &Tenant) -> String {

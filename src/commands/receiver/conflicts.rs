@@ -238,9 +238,11 @@ impl FoundConflicts {
             let lane = job.lane(receipt.lane);
             lane.is_some_and(|lane| lane.member == member)
         };
-        let mut found = FoundConflicts::default();
+        let mut found = FoundConflicts {
+            accepted: job.tally_of(member).accepted,
+            ..FoundConflicts::default()
+        };
         for receipt in job.receipts.iter().filter(is_its) {
-            found.accepted += u64::from(receipt.accepted);
             found.equal += u64::from(receipt.conflicts.equal);
             found.overwritten += u64::from(receipt.conflicts.overwritten);
             found.kept += u64::from(receipt.conflicts.kept);

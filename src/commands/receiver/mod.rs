@@ -80,6 +80,7 @@ pub(super) use indexing::Indexing;
 pub(super) use left::changes_since;
 pub(super) use leftovers::tidy;
 pub(super) use modules::{check_modules, other_modules, without_settings};
+pub(super) use patch_check::check_distances;
 pub(super) use plan::{ConflictCounts, describe_existence};
 pub(super) use properties::{Additions, check_merge};
 pub(super) use references::{BadReference, bad_reference};

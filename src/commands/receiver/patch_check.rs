@@ -75,21 +75,34 @@ pub(super) fn check(source: &Value, patch: &Value, patched: &Definition) -> Resu
     check_modules(source, patch, patched)
 }
 
+/// Checks a definition that a person or another program has written.
+pub(in crate::commands) fn check_distances(definition: &Definition) -> Result<()> {
+    let class = definition.value()?;
+    let named = class["vectorConfig"].as_object().into_iter().flatten();
+    let mut vectors = named.map(|it| it.1).chain([&class]);
+    vectors.try_for_each(|it| check_distance(it, "schema"))
+}
+
 /// With an unknown distance, the server records the collection and then cannot open it (1.39).
-fn check_index(vector: &Value) -> Result<()> {
+fn check_distance(vector: &Value, place: &str) -> Result<()> {
     let settings = &vector["vectorIndexConfig"];
     for index in [settings, &settings["hnsw"], &settings["flat"]] {
         if let Some(name) = index["distance"]
             .as_str()
             .filter(|it| !it.is_empty() && !DISTANCES.contains(it))
         {
-            let message = format!("in the patch, the distance `{name}` does not exist");
+            let message = format!("in the {place}, the distance `{name}` does not exist");
             return Err(refusal(
                 message,
                 format!("choose one of {}", DISTANCES.join(", ")),
             ));
         }
     }
+    Ok(())
+}
+
+fn check_index(vector: &Value) -> Result<()> {
+    check_distance(vector, "patch")?;
     // Any name that is not similar may be a type of a newer server.
     if let Some(name) = vector["vectorIndexType"]
         .as_str()
@@ -113,6 +126,10 @@ fn check_members(source: &Value, patch: &Value) -> Result<()> {
         let place = match properties.any(|it| it["name"] == **name) {
             true => "properties",
             false if !source["vectorConfig"][name].is_null() => "vectorConfig",
+            false if closest(name, ["properties"]).is_some() => {
+                let message = format!("in the patch, `{name}` is not a setting of a collection");
+                return Err(refusal(message, "did you mean `properties`?"));
+            }
             false => continue,
         };
         let message = format!("in the patch, `{name}` is not a setting of a collection");

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::receiver::Target;
 use crate::error::Result;
+use crate::journal::JobFolder;
 use crate::model::{Key, Tenant};
 use crate::weaviate::Uptime;
 
@@ -129,6 +130,6 @@ impl Target<'_> {
     }
 
     fn searched_file(&self) -> String {
-        format!("searched-{}", self.name)
+        JobFolder::file_about("searched", self.name.as_str())
     }
 }

@@ -41,6 +41,10 @@ pub(in crate::commands) async fn cancel(
     }
     if !remove_target {
         indexes::warn_of_holes(session, &folder)?;
+        let settings = &state.spec.identity.settings;
+        if settings.iter().any(|(name, _)| name == "replace") {
+            session.warn("what the job has replaced stays, so the collection may differ from the archive and from its earlier state; to make it equal to the archive, repeat the restore");
+        }
     }
     forget(folder, state, |folder| remove(session, folder, state))?;
     if let Err(error) = reading::forget(&state.spec.identity, archives.iter().map(PathBuf::as_path))

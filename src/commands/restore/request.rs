@@ -3,7 +3,7 @@
 use crate::archive::{Archive, ColumnOptions, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
-use crate::commands::receiver::Wanted;
+use crate::commands::receiver::{Wanted, check_distances};
 use crate::commands::request::{Everything, RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_tenants;
 use crate::error::{Error, Kind, Result};
@@ -39,6 +39,9 @@ impl Part {
         let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
         reshape.complete(archived, &mut part.wanted)?;
         let (wanted, coerce_dates) = (&part.wanted.definition, request.reading.coerce_dates);
+        if !self.archive.is_ours() || reshape.schema.is_some() {
+            check_distances(wanted)?;
+        }
         if self.archive.is_ours() {
             reshape.check_references(archived, wanted)?;
         }

@@ -12,6 +12,8 @@ fn flag(request: &RestoreOptions) -> Option<&'static str> {
     request.replace.then_some("--replace").or(switch)
 }
 
+const RESHAPING: &str = "changes of the definition";
+
 pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
     let refuse =
         |message: String| Err(Error::new(Kind::Usage, message).with_kept("nothing was changed"));
@@ -35,7 +37,7 @@ pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
                 request.on_conflict != ConflictPolicy::Overwrite,
                 "--on-conflict",
             ),
-            (!request.reshape.is_empty(), "changes of the definition"),
+            (!request.reshape.is_empty(), RESHAPING),
         ]);
     } else {
         excluded.extend([
@@ -44,7 +46,15 @@ pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
         ]);
     }
     match flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
-        Some((flag, (_, other))) => refuse(format!("{flag} cannot be used with {other}")),
+        Some((flag, (_, other))) => {
+            let refused = refuse(format!("{flag} cannot be used with {other}"));
+            refused.map_err(|error| match *other == RESHAPING {
+                true => error.with_hint(
+                    "to apply --schema-patch, pass --merge instead, or restore under a new --name",
+                ),
+                false => error,
+            })
+        }
         None => Ok(()),
     }
 }

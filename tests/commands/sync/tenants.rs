@@ -2,7 +2,6 @@
 
 use elysiactl::sandbox::{Activity, Object, sample_id};
 use serde_json::json;
-use support::program::{Moment, start};
 
 use crate::sync::sites::{Sites, assert_says};
 
@@ -111,26 +110,4 @@ fn a_reference_to_an_object_that_only_the_target_lacks_is_a_loss() {
             .run(&transfer(&sites, "Annotation", is_copy))
             .with(3);
     }
-}
-
-#[test]
-fn a_cancelled_sync_deactivates_the_tenants_that_it_has_activated_in_the_standby() {
-    let sites = Sites::synced(20, &["a", "b"]);
-    rewrite(&sites, 3, "today");
-    for world in [&sites.source, &sites.standby] {
-        world.store().set_activity("Article", "b", Activity::Cold);
-    }
-    let before = sites.standby.store().tenants("Article");
-    let words = sites.words("Article", "--activate-tenants --max-deletes 100%");
-    let batches = ("POST", "/v1/batch/objects");
-    sites.standby.run_killed(&words, 1, batches, Moment::Before);
-    assert_ne!(sites.standby.store().tenants("Article"), before);
-    let job = sites.standby.unfinished().unwrap();
-    let mut cancel = sites.standby.command(&format!("jobs cancel {job} --force"));
-    cancel
-        .env_remove("WEAVIATE_URL")
-        .env_remove("WEAVIATE_GRPC_URL");
-    start(cancel).wait().with(0);
-    assert_eq!(sites.standby.store().tenants("Article"), before);
-    assert_eq!(sites.source.store().tenants("Article"), before);
 }

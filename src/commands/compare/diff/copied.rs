@@ -146,7 +146,7 @@ impl Judge for Copied {
                 Judgement::Explained("objects deleted from the source after the start of the copy")
             }
             Change::Extra | Change::Different if self.rejected.contains(key) => {
-                Judgement::Explained("objects that the server rejected")
+                Judgement::Explained("objects that were rejected")
             }
             Change::Extra if is_new(times, self.began, self.is_filtered) => {
                 Judgement::Explained("objects added to the source after the start of the copy")

@@ -63,8 +63,8 @@ impl Standby<'_> {
         window.tenants.iter().filter(is_wanted).cloned().collect()
     }
 
-    /// Activates tenants at both ends. Call [`Standby::deactivate`] afterwards, also after an error. The job records them, so
-    /// that the next run or `jobs cancel` deactivates them after a kill.
+    /// Activates tenants at both ends. Call [`Standby::deactivate`] afterwards, also after an error. If the run is killed, the
+    /// job deactivates those of the source, and the next sync those of the standby.
     pub async fn activate(
         &self,
         source: &[Tenant],
@@ -79,22 +79,17 @@ impl Standby<'_> {
         TenantScope::new(&policy, folder, self.source, name)
             .enter(&done.source)
             .await?;
-        TenantScope::new(&policy, folder, self.target, &self.request.name)
-            .enter(&done.standby)
-            .await
+        self.set_status(&done.standby, TenantStatus::Hot).await
     }
 
     pub async fn deactivate(&self, done: Activated) -> Result<()> {
-        let Some(folder) = self.folder else {
-            return Ok(());
-        };
-        let (policy, name) = (self.session.context().policy, &self.request.collection);
-        TenantScope::new(&policy, folder, self.source, name)
-            .leave(&done.source)
-            .await?;
-        TenantScope::new(&policy, folder, self.target, &self.request.name)
-            .leave(&done.standby)
-            .await
+        if let Some(folder) = self.folder {
+            let (policy, name) = (self.session.context().policy, &self.request.collection);
+            TenantScope::new(&policy, folder, self.source, name)
+                .leave(&done.source)
+                .await?;
+        }
+        self.set_status(&done.standby, TenantStatus::Cold).await
     }
 
     /// Sets the status of tenants of the standby.

@@ -29,6 +29,7 @@ use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::Version;
 use crate::commands::live::tenants::activation::ActivatingSource;
 use crate::commands::session::Session;
+use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::job::Job;
@@ -186,6 +187,32 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
     }
     for ((_, facts), done) in group.iter_mut().zip(results) {
         facts.synced = Some(done);
+    }
+    Ok(())
+}
+
+/// A collection with tenants refuses a reference to a missing object or tenant. So if a new one refers to an existing
+/// standby, the existing standbys follow their sources before its references are written.
+pub(super) async fn sync_referenced(group: &[Member<'_>]) -> Result<()> {
+    let standbys = Vec::from_iter(group.iter().filter(|it| it.is_standby));
+    let mut is_needed = false;
+    for new in group.iter().filter(|it| !it.is_standby) {
+        let is_referenced = |it: &&Member<'_>| new.target.refers_to(&it.target.name);
+        is_needed |= new.target.definition.has_tenants()? && standbys.iter().any(is_referenced);
+    }
+    if !is_needed {
+        return Ok(());
+    }
+    let mut results = vec![Synced::default(); standbys.len()];
+    let synced = Box::pin(sync_once(&standbys, &mut results)).await;
+    synced.map_err(with_kept)?;
+    for (member, done) in standbys.iter().zip(results) {
+        let (name, copied) = (&member.target.name, counted(done.copied, "object"));
+        let note = format!(
+            "`{name}` was synced before the references of the new standbys: {copied} copied, {} deleted",
+            grouped(done.deleted)
+        );
+        member.session.reporter.event(&Event::Note(&note));
     }
     Ok(())
 }

@@ -41,5 +41,5 @@ pub(crate) fn recorded(folder: &JobFolder, name: &CollectionName) -> Result<Vec<
 }
 
 fn file_of(name: &CollectionName) -> String {
-    format!("paused-{name}")
+    JobFolder::file_about("paused", name.as_str())
 }

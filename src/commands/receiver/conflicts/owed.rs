@@ -36,7 +36,7 @@ pub(super) struct OwedReferences {
 
 impl OwedReferences {
     pub fn open(folder: &Arc<JobFolder>, name: &CollectionName) -> Result<Self> {
-        let file = format!("references-{name}");
+        let file = JobFolder::file_about("references", name.as_str());
         let text = folder.text(&file)?;
         let objects: Vec<(Key, Content)> = serde_json::from_str(text.as_deref().unwrap_or("[]"))
             .map_err(|cause| {
