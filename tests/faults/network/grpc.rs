@@ -357,7 +357,13 @@ async fn an_invalid_reply_to_a_batch_is_not_a_success() {
                 // Wrong replies with a valid format are detected by the final count.
                 match back.exit_code {
                     0 => fixture.assert_equal("Copy", &[], what),
-                    code => assert_eq!(code, 13, "{what}: {back:?}"),
+                    // Objects that are acknowledged and then missing look like those that a user has deleted.
+                    code => {
+                        let lost = 60 - fixture.sandbox.store().count("Copy");
+                        let named = format!("deleted them: {lost} objects");
+                        assert_eq!(code, 3, "{what}: {back:?}");
+                        assert!(back.notes.concat().contains(&named), "{what}: {back:?}");
+                    }
                 }
             }
             Err(error) => {
