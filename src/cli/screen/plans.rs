@@ -7,7 +7,7 @@ use crate::cli::render::{clean, render_plan};
 use crate::count::counted;
 use crate::event::Plan;
 
-/// So many plans are printed whole.
+/// Up to this number of plans are printed in full.
 const FEW: usize = 2;
 /// The fields in the line of a plan.
 const OBJECTS: &str = "objects";

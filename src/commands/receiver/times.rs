@@ -1,4 +1,4 @@
-//! The creation and update times, which the server sets anew for every object that a job writes.
+//! The creation and update times, which the server sets again for every object that a job writes.
 
 use crate::commands::receiver::{Caution, Rules};
 use crate::error::Result;

@@ -59,7 +59,7 @@ const FAULTS: [Fault; 4] = [
     Fault::RollingRestart,
 ];
 
-/// So many seeds have each command with each fault.
+/// This number of seeds covers each command with each fault.
 pub const CASES: u64 = (COMMANDS.len() * FAULTS.len()) as u64;
 
 fn key(tenant: &str, at: usize) -> Key {
