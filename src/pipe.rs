@@ -97,6 +97,9 @@ pub(crate) trait Convert: Send + Sync {
 
 /// In the reason of [`Visit::misfit`], between the property and its new type. A colon and the value follow.
 pub(crate) const CANNOT_BECOME: &str = " cannot become ";
+/// The hint for such values.
+pub(crate) const HINT_FOR_TYPES: &str =
+    "correct the values, or give the property a type that fits them";
 
 /// A walk without objects.
 pub struct Nothing;

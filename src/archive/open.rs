@@ -77,7 +77,7 @@ impl Opened {
                 "{sort} {index} of `{}` is damaged",
                 path.display()
             ))
-            .with_salvage_hint("replace it with an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`")
+            .with_salvage_hint("replace it with an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`")
     }
 }
 

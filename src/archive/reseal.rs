@@ -227,7 +227,7 @@ fn reseal_folder(at: &Location) -> Result<Sealed> {
     if head.get("features").is_some() {
         let message = "an archive of version 2.0 cannot be edited";
         return Err(Error::new(Kind::Incompatible, message)
-            .with_hint("edit the copy that `elysiactl col verify --salvage <DEST>` makes of an archive that is not encrypted"));
+            .with_hint("edit the copy that `elysiactl col verify <ARCHIVE> --salvage <DEST>` makes of an archive that is not encrypted"));
     }
     let metadata = head.get("metadata").cloned().unwrap_or_default();
     let metadata = metadata.to_string();

@@ -114,7 +114,7 @@ impl Confirmer {
             self.out.text(&format!("{question}: "));
             return Ok(());
         };
-        self.out.line(&format!("cannot ask: {question}"));
+        self.out.line(&format!("no terminal to ask: {question}"));
         Err(declined(why).with_hint(format!("pass {flag} to confirm in advance")))
     }
 }
@@ -201,11 +201,9 @@ mod tests {
         for (answer, shown) in [piped, asked(no_input, "Article\n", true)] {
             assert_eq!(answer.unwrap_err().kind(), Kind::Declined);
             assert!(shown.starts_with("clear `Article`\n"), "{shown}");
-            assert!(
-                shown.ends_with(
-                    "cannot ask: To continue, type the name of the collection (Article)\n"
-                )
-            );
+            assert!(shown.ends_with(
+                "no terminal to ask: To continue, type the name of the collection (Article)\n"
+            ));
         }
     }
 

@@ -53,7 +53,7 @@ pub(crate) use driver::partitioned::{
 pub(crate) use inventory::{
     ArchiveChoice, CheckedCollection, CheckedScope, ChosenArchives, ListedRun, Remains,
     RestorePoint, SAME_COMMAND, SAME_SERVER, check_collections, choose_archives, list_drills,
-    list_runs, minute, plan_retirement, quoted, replace_archives, warn_of_losses_before,
+    list_runs, minute, plan_retirement, quoted, replace_archives,
 };
 pub use inventory::{
     Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
@@ -78,7 +78,8 @@ pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels,
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::drill::{DrillResult, drill_groups};
 pub(crate) use restore::everything::{EarlierRestore, Triage};
-pub(crate) use restore::{has_waiting_restore, remedy_for_unreadable, use_other_archives};
+pub(crate) use restore::opening::{OpenedArchives, Wishes};
+pub(crate) use restore::{has_waiting_restore, use_other_archives};
 pub(crate) use run::jobs::{
     Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
 };

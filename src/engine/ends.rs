@@ -3,6 +3,7 @@
 //! The passes of a verb use different types: the first one copies objects from an archive to a collection, the second
 //! one adds references to the objects. Dynamic dispatch happens once in a pass, never for each batch.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -11,9 +12,9 @@ use crate::engine::Context;
 use crate::engine::committer::Committer;
 use crate::engine::lanes::walk_all;
 use crate::engine::page_size::FarSource;
-use crate::engine::shared::Shared;
+use crate::engine::shared::{Shared, Work};
 use crate::error::Result;
-use crate::job::{Bounds, Job, Member};
+use crate::job::{Bounds, Job, Lane, Member};
 use crate::journal::KeptIds;
 use crate::pipe::{Sink, Source};
 
@@ -23,6 +24,7 @@ pub struct Ends {
     far: Option<FarSource>,
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
+    last: Vec<Member>,
 }
 
 impl Ends {
@@ -33,6 +35,7 @@ impl Ends {
             far: None,
             expected: None,
             lanes: None,
+            last: Vec::new(),
         }
     }
 
@@ -48,6 +51,11 @@ impl Ends {
     /// Sets the lanes of a new pass, in the place of those of the source.
     pub(crate) fn with_lanes(self, lanes: Option<Vec<(Member, Bounds)>>) -> Self {
         Ends { lanes, ..self }
+    }
+
+    /// Sets the collections whose lanes begin only when all other lanes have ended.
+    pub(crate) fn ending_with(self, last: Vec<Member>) -> Self {
+        Ends { last, ..self }
     }
 
     /// Says whether the sink is far away. It then needs as many batches in flight as memory allows.
@@ -71,7 +79,7 @@ impl Ends {
         self.pair.serve(committer);
     }
 
-    /// Walks every open lane to its end.
+    /// Walks the open lanes to their ends. Those of the last collections are left to the next call while others are open.
     pub(super) fn walk<'a>(
         &'a self,
         context: &'a Context,
@@ -79,7 +87,16 @@ impl Ends {
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
     ) -> BoxFuture<'a, Result<()>> {
-        self.pair.walk(context, committer, ids, job, self.far)
+        let is_early = |lane: &Lane| !self.last.contains(&lane.member);
+        let mut lanes = VecDeque::from_iter(job.open_lanes().cloned());
+        if lanes.iter().any(is_early) {
+            lanes.retain(is_early);
+        }
+        let work = Work {
+            lanes,
+            expected: job.expected,
+        };
+        self.pair.walk(context, committer, ids, work, self.far)
     }
 }
 
@@ -91,7 +108,7 @@ trait Pair: Send + Sync {
         context: &'a Context,
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
-        job: &'a Job,
+        work: Work,
         far: Option<FarSource>,
     ) -> BoxFuture<'a, Result<()>>;
 }
@@ -110,11 +127,11 @@ impl<S: Source, K: Sink> Pair for (Arc<S>, Arc<K>) {
         context: &'a Context,
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
-        job: &'a Job,
+        work: Work,
         far: Option<FarSource>,
     ) -> BoxFuture<'a, Result<()>> {
         let ends = (self.0.clone(), self.1.clone());
-        let shared = Shared::new(ends, context, committer, ids, job, far);
+        let shared = Shared::new(ends, context, committer, ids, work, far);
         Box::pin(walk_all(Arc::new(shared)))
     }
 }

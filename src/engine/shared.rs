@@ -15,7 +15,7 @@ use crate::engine::memory::Memory;
 use crate::engine::page_size;
 use crate::engine::page_size::{FarSource, PageSize, RateLimiter};
 use crate::event::{Event, Load};
-use crate::job::{Job, Lane, Tuning};
+use crate::job::{Lane, Tuning};
 use crate::journal::KeptIds;
 use crate::pipe::{Sink, Source};
 use crate::sync::Mutex;
@@ -25,6 +25,13 @@ const WORTH_SEVERAL_LANES: u64 = 5_000;
 
 /// The minimum time between two reports of the load.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
+
+/// The lanes to walk.
+pub(super) struct Work {
+    pub lanes: VecDeque<Lane>,
+    /// The number of objects of the whole pass, if known.
+    pub expected: Option<u64>,
+}
 
 /// State that all lanes of a run share.
 pub(super) struct Shared<S: Source, K: Sink> {
@@ -74,16 +81,15 @@ impl LaneQueue {
 }
 
 impl<S: Source, K: Sink> Shared<S, K> {
-    /// For the open lanes of the job's current pass.
     pub fn new(
         (source, sink): (Arc<S>, Arc<K>),
         context: &Context,
         committer: &Committer,
         ids: &Arc<KeptIds>,
-        job: &Job,
+        work: Work,
         far: Option<FarSource>,
     ) -> Self {
-        let total = job.expected;
+        let total = work.expected;
         let workers = workers::<K>(context, total);
         let size = first_page_size::<S, K>(&context.tuning, workers, total);
         let may_add = workers > 1
@@ -114,7 +120,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
             is_reported: AtomicBool::new(false),
             load_reported: Mutex::default(),
             lane_queue: Mutex::new(LaneQueue {
-                queue: job.open_lanes().cloned().collect(),
+                queue: work.lanes,
                 active: 0,
             }),
             lane_added: Notify::new(),

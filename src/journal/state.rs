@@ -89,6 +89,10 @@ impl Stopped {
 }
 
 impl State {
+    /// The values of `stage` during the two passes.
+    pub(crate) const MOVING_OBJECTS: &str = "moving objects";
+    pub(crate) const MOVING_REFERENCES: &str = "moving references";
+
     /// The state of a new job.
     pub fn new(job: JobId, spec: Spec, store: StoreKind) -> Self {
         State {

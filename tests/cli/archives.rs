@@ -144,7 +144,8 @@ fn a_file_that_is_not_an_archive_and_a_missing_file_have_different_errors() {
             (
                 "empty",
                 14,
-                "error: `empty`: the folder is not an archive: it has no `metadata.json`\n",
+                "error: `empty`: the folder is not an archive: it has no `metadata.json`\n  \
+                 hint: if it holds archives, name one of them, or restore from it with --from and --latest <NAME> or --all\n",
             ),
             ("none.json", 10, "error: there is no archive `none.json`\n"),
         ];
@@ -190,7 +191,7 @@ fn an_edited_document_is_refused_until_it_is_resealed() {
         named(&world, &ended.stderr),
         format!(
             "error: `{}`: the checksum is wrong: the archive is damaged or was edited\n  \
-             hint: use an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify --reseal`\n",
+             hint: use an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify <ARCHIVE> --reseal`\n",
             named(&world, &path.to_string())
         )
     );
@@ -256,7 +257,7 @@ fn what_is_intact_of_a_damaged_archive_is_saved_and_restored_as_incomplete() {
 
 #[test]
 fn a_resumed_backup_deletes_old_archives_as_its_first_run_was_told() {
-    let world = World::with(60);
+    let world = World::with(60).over_rest();
     let backup = "col backup Article -o out --verify --batch-size 20";
     world.run(backup).with(0);
     let page = ("GET", "/v1/objects");

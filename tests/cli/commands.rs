@@ -306,7 +306,7 @@ fn health_shows_version_nodes_and_readiness() {
     assert_eq!(
         named(&world, &world.run("health").with(0).stdout),
         "server        URL\naddress from  environment WEAVIATE_URL\nversion       1.40.0\n\
-         ready         yes\ngrpc          not used\nnode node1    HEALTHY\n"
+         ready         yes\ngrpc          yes\nnode node1    HEALTHY\n"
     );
     let shown = world.run("health --transport auto").with(0).stdout;
     assert!(shown.contains("grpc          yes\n"), "{shown}");

@@ -18,7 +18,8 @@ fn killed() -> World {
     world
 }
 
-/// A finished archive, and a restore of it as `Copy` that was killed at its third batch.
+/// A finished archive, and a restore of it as `Copy` that was killed at its third batch. The first request of a job
+/// stores one object, to check where gRPC leads.
 fn killed_restore() -> (World, String) {
     let world = World::with(230);
     let archive = world.run("col backup Article -o first").with(0).path();
@@ -26,7 +27,7 @@ fn killed_restore() -> (World, String) {
         "col restore {} --name Copy --batch-size 40 --workers 1",
         archive.display()
     );
-    let ended = world.run_killed(&words, 3, BATCHES, Moment::Before);
+    let ended = world.run_killed(&words, 4, BATCHES, Moment::Before);
     assert_eq!(ended.signal, Some(9), "{ended:#?}");
     (world, words)
 }

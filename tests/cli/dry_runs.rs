@@ -82,7 +82,9 @@ fn the_dry_run_of_a_restore_into_an_existing_collection_ends_like_the_real_run()
     assert!(plan.contains("exists              yes\n"), "{plan}");
     assert!(!plan.contains("the collection is new"), "{plan}");
     assert!(
-        plan.contains("conflicts           the collection exists; --merge is required\n"),
+        plan.contains(
+            "conflicts           the collection exists; pass --merge, or choose another name\n"
+        ),
         "{plan}"
     );
     assert!(

@@ -76,9 +76,9 @@ const ROWS: [Row; 19] = [
         code: 5,
         how: "a server that goes away",
         reach: server_gone,
-        says: "error: lost the connection to URL after * at* in *: connection reset by peer\n  \
+        says: "error: * is not available after * at* in *: connection reset\n  \
                kept: 0 of 230 objects in the unfinished archive\n  \
-               hint: start the server or check --url, then resume; to continue, run `elysiactl jobs resume JOB --state-dir STATE`\n",
+               hint: start the server or check --grpc-url, then resume; to continue, run `elysiactl jobs resume JOB --state-dir STATE`\n",
     },
     Row {
         code: 6,
@@ -137,7 +137,7 @@ const ROWS: [Row; 19] = [
         how: "an archive with one flipped bit",
         reach: flipped_bit,
         says: "error: frame * of `flipped` is damaged: its checksum is *, expected *\n  \
-               hint: replace it with an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`\n",
+               hint: replace it with an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`\n",
     },
     Row {
         code: 14,

@@ -87,7 +87,7 @@ fn names_in(path: &Path) -> BTreeSet<String> {
 
 #[test]
 fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboards_use() {
-    let world = World::with(230);
+    let world = World::with(230).over_rest();
     let id = world.store().dump("Article")[7].id;
     world.sandbox.faults().make_unreadable(id);
     let rule = Rule::new("GET", PAGES, When::Nth(1..=1), support::unavailable());

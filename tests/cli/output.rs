@@ -370,7 +370,7 @@ fn a_command_over_many_collections_prints_a_line_for_each_and_a_refusal_once() {
     let said = &refused.stderr;
     assert_ne!(refused.code, Some(0));
     assert_eq!(
-        said.matches("a drill needs the memory").count(),
+        said.matches("would hold a second copy").count(),
         1,
         "{said}"
     );

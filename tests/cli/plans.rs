@@ -28,7 +28,7 @@ pub fn plan(world: &World, words: &str) -> String {
 
 #[test]
 fn the_dry_run_of_a_backup_prints_the_plan_and_changes_nothing() {
-    let world = World::with(1250);
+    let world = World::with(1250).over_rest();
     assert_eq!(
         plan(&world, "col backup Article -o /backups --schema-only -z"),
         "back up collection `Article`\n  \
@@ -61,7 +61,7 @@ fn the_dry_run_of_a_backup_prints_the_plan_and_changes_nothing() {
 
 #[test]
 fn the_dry_run_of_a_restore_prints_the_plan_and_changes_nothing() {
-    let world = World::with(1250);
+    let world = World::with(1250).over_rest();
     let archive = world.run("col backup Article -o out").with(0).path();
     let archive = archive.display();
     assert_eq!(
@@ -174,7 +174,7 @@ fn the_size_estimate_of_a_dry_run_is_close_to_the_size_of_the_archive() {
 
 #[test]
 fn a_dry_run_reports_that_the_sample_cannot_be_read() {
-    let world = World::with(3);
+    let world = World::with(3).over_rest();
     world.sandbox.faults().add(Rule::new(
         "GET",
         "/v1/objects",

@@ -284,7 +284,7 @@ fn printed_commands_name_the_state_folder() {
 fn a_question_that_cannot_be_asked_is_shown() {
     let world = World::with(20);
     let ended = world.run("col clear Article").with(15);
-    for words in ["objects", "20", "cannot ask: "] {
+    for words in ["objects", "20", "no terminal to ask: "] {
         assert!(ended.stderr.contains(words), "{ended:#?}");
     }
 }
@@ -443,9 +443,13 @@ fn a_refused_restart_shows_all_its_questions() {
     let world = three_collections();
     world.run("col backup Night* -o out").with(0);
     let words = "col restore out/Night* --name-suffix Copy --batch-size 10 --workers 1";
-    world.run_killed(words, 13, ("POST", "/v1/batch/objects"), Moment::Before);
+    world.run_killed(words, 16, ("POST", "/v1/batch/objects"), Moment::Before);
     let ended = world.run(&format!("{words} --restart")).with(15);
-    assert_eq!(ended.stderr.matches("cannot ask:").count(), 3, "{ended:#?}");
+    assert_eq!(
+        ended.stderr.matches("no terminal to ask:").count(),
+        3,
+        "{ended:#?}"
+    );
 }
 
 #[test]

@@ -34,6 +34,33 @@ fn an_alias_that_another_move_has_switched_is_not_taken_back() {
 }
 
 #[test]
+fn a_move_writes_nothing_once_somebody_else_has_switched_its_alias() {
+    for flag in ["--block-writes", "--catch-up"] {
+        let (world, words) = (
+            World::with(30),
+            format!("{COPY} {flag} --switch-alias Current"),
+        );
+        world.run_killed(&words, 2, BATCH, Moment::After);
+        world.store().add_alias("Current", "Copy");
+        let before = world.store().dump("Copy");
+        let ended = world.run(&words).with(8);
+        assert!(
+            ended.stderr.contains("`Copy` was not changed"),
+            "{ended:#?}"
+        );
+        assert!(
+            ended.stderr.contains("point the alias back to `Article`"),
+            "{ended:#?}"
+        );
+        assert!(world.store().dump("Copy") == before);
+
+        world.store().add_alias("Current", "Article");
+        world.run(&words).with(0);
+        world.assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
 fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
     let world = World::with(30);
     let words = format!("{COPY} --block-writes");

@@ -24,6 +24,24 @@ fn no_suggestion_leads_to_a_deletion() {
 }
 
 #[test]
+fn no_suggestion_names_an_unlike_or_opposite_flag() {
+    let world = World::with(1);
+    for (words, hint) in [
+        ("col backup Article --no-verify", "col backup --help"),
+        ("col copy A B --replace", "col copy --help"),
+        ("col backup Article --from x", "col backup --help"),
+        ("col backup Article --verfy", "did you mean `--verify`?"),
+        (
+            "col verify --live archive",
+            "put --live after the arguments",
+        ),
+    ] {
+        let said = world.run(words).with(2).stderr;
+        assert!(said.contains(hint), "{said}");
+    }
+}
+
+#[test]
 fn a_restore_of_a_collection_names_latest() {
     let world = World::with(1);
     world.run("col backup Article").with(0);

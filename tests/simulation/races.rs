@@ -379,7 +379,7 @@ fn a_clear_by_id_that_resumes_in_its_last_stage_keeps_the_objects_of_a_new_colle
 #[test]
 fn a_missed_object_that_is_rewritten_before_the_second_listing_leaves_the_backup_unproven() {
     let cluster = cluster_with_a_stale_node();
-    let world = World::over(Settings::default(), cluster.node(3));
+    let world = World::over(Settings::default(), cluster.node(3)).over_rest();
     let page = ("GET", "/v1/objects?class=Article&limit=50");
     world.at_request(2, page, move || cluster.fill(NAME, 1, 4, 2));
     let ended = world

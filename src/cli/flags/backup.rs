@@ -138,7 +138,7 @@ pub(crate) struct ArchiveFlags {
     /// Compression method [default: none for json, zstd for jsonl and parquet]
     #[arg(long, value_enum, value_name = "CODEC", conflicts_with = "compress")]
     pub compression: Option<Compression>,
-    /// After a successful --verify keep the last N complete archives of the collection and delete older ones
+    /// After a successful --verify, delete all but the last N complete archives and those that the profile's retention keeps
     #[arg(long, value_name = "N", value_parser = values::at_least_one, requires = "verify")]
     pub keep_last: Option<NonZeroU32>,
     /// With --keep-last, also keep all archives with one of these tags

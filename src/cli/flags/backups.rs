@@ -75,7 +75,7 @@ pub(crate) struct BackupsLsArgs {
     /// Only archives whose note contains this text
     #[arg(long, value_name = "TEXT")]
     pub note: Option<String>,
-    /// List the backups of several collections instead of their archives
+    /// List runs instead of archives; a run is one `col backup` of several collections
     #[arg(long, conflicts_with_all = ["tags", "note"])]
     pub runs: bool,
 }
@@ -129,7 +129,7 @@ pub(crate) struct BackupsPruneArgs {
     /// Keep the last N archives [default: 5, if there is no other --keep flag]
     #[arg(long, value_name = "N", value_parser = values::at_least_one)]
     pub keep_last: Option<NonZeroU32>,
-    /// Keep the last archive of each of the last N days that have one (UTC)
+    /// Keep the last archive of each of the last N days that have one (UTC); with fewer days, also the oldest
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub keep_daily: u32,
     /// The same for weeks, which begin on Monday
@@ -154,7 +154,7 @@ pub(crate) struct BackupsPruneArgs {
         "keep_last", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "keep_within", "keep_tags",
     ])]
     pub retire: bool,
-    /// Accept the loss of objects since this archive, so that later prunes may delete it; deletes nothing
+    /// Confirm that objects were deleted on purpose after this archive, so that later prunes may delete it
     #[arg(long, value_name = "ID", conflicts_with = "retire")]
     pub accept_loss: Vec<String>,
 }

@@ -55,7 +55,7 @@ pub(crate) struct ClearArgs {
     /// How to delete the objects
     #[arg(long, value_enum, value_name = "METHOD", default_value_t = ClearMethod::Auto, help_heading = "Deletion")]
     pub method: ClearMethod,
-    /// Also delete objects that are written before the collection is re-created; by id they are kept
+    /// Also delete objects that applications write after the plan; a clear by id always keeps them
     #[arg(long, conflicts_with = "backup_to", help_heading = "Deletion")]
     pub with_new: bool,
     /// Never replace or delete anything at the backup's destination; for Object Lock, and for keys that cannot delete

@@ -117,7 +117,7 @@ pub(crate) struct ChangeFlags {
     /// At the end, point this alias to the target; created if missing. With several collections: ALIAS=SOURCE
     #[arg(long, value_name = "ALIAS", conflicts_with = "no_wait_for_index")]
     pub switch_alias: Vec<String>,
-    /// Leave the source blocked this long after the alias is switched [default: 500ms on one node, up to 65s]
+    /// Leave the source blocked this long after the alias is switched [default: 500ms on one node, up to 65s on a cluster or with vectorizers]
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration, requires = "block_writes", requires = "switch_alias")]
     pub drain: Option<Duration>,
     /// Leave the source blocked after success
@@ -126,10 +126,10 @@ pub(crate) struct ChangeFlags {
     /// Keep the target as a standby: the first sync creates it, and each later one copies and deletes what has changed
     #[arg(long, conflicts_with_all = ["merge", "catch_up", "block_writes", "switch_alias", "tenant_for_all"])]
     pub sync: bool,
-    /// Refuse a sync that would delete or roll back more objects than this number or share [default: 10%, or a few]
+    /// Refuse a sync that would delete or roll back more objects than this number or share [default: 10%, or up to 5]
     #[arg(long, value_name = "N|N%", requires = "sync")]
     pub max_deletes: Option<MaxDeletes>,
-    /// Take an existing collection without a record as the standby, after a comparison of contents
+    /// Use a collection that no earlier sync has created as the standby, after comparing its contents
     #[arg(long, requires = "sync")]
     pub adopt: bool,
 }

@@ -132,7 +132,7 @@ pub struct ResumeArgs {
     /// Discard the unfinished job and start over
     #[arg(long, conflicts_with = "resume")]
     pub restart: bool,
-    /// Confirm that this is the collection of the unfinished job, although its server has another address or cannot be recognised
+    /// Resume although the server has another address or is not recognised; you confirm that it is the same collection
     #[arg(long)]
     pub moved: bool,
 }

@@ -92,7 +92,7 @@ pub(crate) struct JobsResumeArgs {
     pub no_wait_for_index: bool,
     #[command(flatten)]
     pub later: LaterRunFlags,
-    /// Like --node-url, for the server of B
+    /// Like --node-url, for the target server of a copy
     #[arg(
         long,
         value_name = "URL",
@@ -124,7 +124,7 @@ pub(crate) struct FinishArgs {
 /// What a later run may add to the recorded request.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct LaterRunFlags {
-    /// Confirm that this is the collection of the job, although its server has another address or cannot be recognised
+    /// Continue although the server has another address or is not recognised; you confirm that it is the same collection
     #[arg(long)]
     pub moved: bool,
     /// Start over if the unfinished backup is older than this [default: as in the first attempt]
@@ -142,10 +142,10 @@ pub(crate) struct JobsCancelArgs {
     /// Id of the job, as `jobs ls` shows it
     #[arg(value_name = "ID")]
     pub id: String,
-    /// Also delete the collection that the restore created
+    /// Also delete the collection that the restore or the copy created
     #[arg(long)]
     pub remove_target: bool,
-    /// Confirm that this is the collection of the job, although its server has another address or cannot be recognised
+    /// Continue although the server has another address or is not recognised; you confirm that it is the same collection
     #[arg(long)]
     pub moved: bool,
     /// Do not ask for confirmation

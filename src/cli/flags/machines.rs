@@ -14,10 +14,10 @@ const MOST_SHARES: u32 = 10_000;
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Many machines")]
 pub(crate) struct CheckpointFlags {
-    /// Keep the job at this folder or bucket, so that it continues on any machine
+    /// Folder or bucket that stores jobs, so that they can be seen and continued on any machine
     #[arg(long, value_name = "DEST")]
     pub checkpoint: Option<String>,
-    /// File with a second private key that encrypts checkpoints and opens the index of a base, but no object
+    /// File with a private key for unattended resumes and differential backups; it cannot decrypt objects
     #[arg(long, value_name = "FILE", help_heading = "Encryption")]
     pub index_key: Option<PathBuf>,
 }

@@ -43,6 +43,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches};
 
 use super::exit::ExitCode;
 use crate::error::{Error, Kind};
+use crate::model::closest;
 pub use environment::Environment;
 pub(crate) use environment::variable_of;
 use globals::{ConnectionArgs, OutputArgs};
@@ -189,11 +190,14 @@ fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
     } else {
         "argument"
     };
+    // clap also suggests flags that are not much like the typed one, and its opposite.
+    let is_alike = meant.starts_with(&typed) || closest(&typed, [meant.as_str()]).is_some();
+    let is_opposite = typed.starts_with("--no-") != meant.starts_with("--no-");
     let hint = match meant.as_str() {
-        meant if meant.is_empty() || !suggestions::is_harmless(meant) => usage_line(error),
-        meant => format!("did you mean `{meant}`?"),
+        meant if meant.is_empty() || !suggestions::is_harmless(meant) => Some(usage_line(error)),
+        meant => (is_alike && !is_opposite).then(|| format!("did you mean `{meant}`?")),
     };
-    (format!("unknown {what} `{typed}`"), Some(hint))
+    (format!("unknown {what} `{typed}`"), hint)
 }
 
 /// Suggests `elysiactl col backup` for `elysiactl backup`.
@@ -233,7 +237,17 @@ fn usage_line(error: &clap::Error) -> String {
     // clap adds the flag that it would suggest.
     let is_shown = |word: &&str| !word.starts_with("--") || suggestions::is_harmless(word);
     let words = usage.split_whitespace().skip(1).filter(is_shown);
-    format!("usage: {}", words.collect::<Vec<_>>().join(" "))
+    let line = words.collect::<Vec<_>>().join(" ");
+    // Such a flag takes the argument behind it for its value.
+    match line
+        .split_once(" [<")
+        .and_then(|it| it.0.rsplit(' ').next())
+    {
+        Some(flag) if flag.starts_with("--") => {
+            format!("usage: {line}; put {flag} after the arguments")
+        }
+        _ => format!("usage: {line}"),
+    }
 }
 
 /// The command that was typed, such as "elysiactl col backup".

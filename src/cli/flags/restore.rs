@@ -129,7 +129,7 @@ pub(crate) struct ChoiceFlags {
     /// Take exactly the archives of this run: an id from `backups ls --runs`, or `latest`
     #[arg(long, value_name = "ID", requires = "from", conflicts_with_all = ["latest", "at"])]
     pub run: Option<String>,
-    /// Take the last run, or with --all the last state, from before this time, such as "2026-02-01 10:30" (UTC), or 3d for three days ago
+    /// Use the last backup run before this time, or with --all the last archive of each collection, such as "2026-02-01 10:30" (UTC), or 3d for three days ago
     #[arg(long, value_name = "TIME", value_parser = values::time, requires = "from", conflicts_with = "latest")]
     pub at: Option<Timestamp>,
     /// Take this archive instead of the chosen one of its collection: a path or an id; repeatable
@@ -154,13 +154,13 @@ impl ChoiceFlags {
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Files of other programs")]
 pub struct ForeignArgs {
-    /// Treat all other members of an object as its properties
+    /// Treat the top-level fields of an object as its properties, except for its id, tenant and vectors
     #[arg(long)]
     pub flat: bool,
     /// Turn ids that are not UUIDs into UUIDs, as the clients of Weaviate do
     #[arg(long)]
     pub derive_ids: bool,
-    /// The tenant of objects that name none, or the new name of the one tenant of --tenant
+    /// Put objects that have no tenant into this one; with a single --tenant, give that tenant this name
     #[arg(long, value_name = "TENANT", help_heading = "Target")]
     pub tenant_for_all: Option<String>,
     /// Add the missing time or zone to dates: 2024-01-01 becomes 2024-01-01T00:00:00Z
@@ -191,12 +191,12 @@ impl RestoreArgs {
         match self.choice.is_by_collection() {
             // Their number is not known yet.
             true => Ok(()),
-            false => self.check_names(),
+            false => self.check_names(self.files.len()),
         }
     }
 
     /// True if collections go back together or not at all.
-    pub fn goes_back(&self) -> bool {
+    fn goes_back(&self) -> bool {
         self.replace || !self.switch_alias.is_empty()
     }
 
@@ -206,9 +206,9 @@ impl RestoreArgs {
     }
 
     /// Refuses new names that do not fit the archives, and a comparison that must fail.
-    pub fn check_names(&self) -> Result<()> {
+    pub fn check_names(&self, archives: usize) -> Result<()> {
         check_verifiable(self.write.merge && self.skip_references, self.verify)?;
-        check_renames(&self.names, self.files.len())
+        check_renames(&self.names, archives)
     }
 
     pub fn columns(&self) -> Result<ColumnOptions> {

@@ -11,7 +11,7 @@ pub(crate) struct ReplicaFlags {
     /// Address of one node of the cluster; name every node to prove that all replicas were read
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub node_url: Vec<String>,
-    /// What a read of a replicated collection must show [default: quorum]
+    /// How strictly to check that a read has missed no object of any replica [default: quorum]
     #[arg(long, value_enum, value_name = "LEVEL")]
     pub consistency: Option<ConsistencyLevel>,
 }

@@ -33,7 +33,7 @@ pub(crate) struct InitArgs {
     /// Name of the cluster in the archives, if its address may change [default: the address]
     #[arg(long, value_name = "LABEL")]
     pub cluster_label: Option<String>,
-    /// Change a profile that already has backups; its other settings stay
+    /// Replace the backup settings of an existing profile; its other settings stay
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]

@@ -123,7 +123,7 @@ fn holds(archived: &Archived) -> &str {
     match archived.entry.selection.is_empty() {
         true if is_differential(&archived.entry.file) => "differential",
         true => &archived.entry.contents,
-        false => "a part",
+        false => "a selection",
     }
 }
 
@@ -561,7 +561,7 @@ impl Run {
             note += &format!(", {} deleted by another process", pruned.by_others);
         }
         if pruned.later > 0 {
-            note += "; a prune at least one hour later frees the space of folder archives";
+            note += "; the files of folder archives stay on disk until a prune runs at least one hour from now";
         }
         self.screen.event(&Event::Note(&note));
         Ok(())

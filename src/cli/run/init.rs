@@ -35,7 +35,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         .unwrap_or(DEFAULT_PROFILE);
     let before = run.profile()?;
     if before.backup.is_some() && !args.force {
-        let message = format!("profile `{name}` already has backups");
+        let message = format!("profile `{name}` already has backup settings");
         return Err(refused(
             message,
             "pass --profile with a new name, or --force to change this one",

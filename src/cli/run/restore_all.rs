@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::request::Connections;
-use super::restore::{open_archives, request_of, with_files};
+use super::restore::{request_of, requests_for};
 use super::{Done, Run};
 use crate::api::RestoreOptions;
 use crate::cli::config::Purpose;
@@ -13,8 +13,8 @@ use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::flags::values::expand_list;
 use crate::commands::request::{Everything, LeftOut};
 use crate::commands::{
-    self, ChosenArchives, EarlierRestore, RestoreOperation, SAME_SERVER, Session, Triage,
-    Unfinished, quoted,
+    self, ChosenArchives, EarlierRestore, OpenedArchives, RestoreOperation, SAME_SERVER, Session,
+    Triage, Unfinished, quoted,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
@@ -40,8 +40,7 @@ async fn restore(run: &Run, args: &RestoreArgs) -> Result<Done> {
     };
     let (mut requests, mut left_out) = (Vec::new(), Vec::new());
     if !chosen.paths.is_empty() {
-        let args = with_files(args, &chosen.paths)?;
-        (requests, left_out) = open_archives(run, &session, &ends, &args, &chosen)?;
+        OpenedArchives { requests, left_out } = requests_for(run, &session, &ends, args, &chosen)?;
     }
     for request in &mut requests {
         request.everything = Some(everything.clone());
@@ -160,8 +159,9 @@ async fn triage(
         match result {
             Triage::Create => kept.push(request),
             Triage::Fill => {
-                run.screen
-                    .event(&Event::Note(&format!("`{name}` exists, and is filled")));
+                run.screen.event(&Event::Note(&format!(
+                    "`{name}` exists and is empty; the archive is restored into it"
+                )));
                 request.fill();
                 kept.push(request);
             }

@@ -62,6 +62,12 @@ pub(super) fn plan(
         plan.typed("tenants", "none", 0);
     }
     plan.field("protocol", seen.live.plan(seen.fields));
+    if request.retention().is_some() {
+        plan.words(
+            "afterwards",
+            "older archives that the retention does not keep are deleted",
+        );
+    }
     plan
 }
 

@@ -36,6 +36,7 @@ pub(in crate::commands) async fn cancel(
         }
         tidy(session, target, &folder).await?;
     }
+    let mut missing = Vec::new();
     if indexes::has_nudges(&folder)?
         || !folder.obligations()?.is_empty()
         || undo::is_due(&folder, &state)?
@@ -57,10 +58,11 @@ pub(in crate::commands) async fn cancel(
             Err(error) => format!("`{name}` is kept and may be in use: {error}"),
         };
         indexes::put_back(session, &target, &folder).await?;
-        cancel_targets(session, &target, (&folder, &state), (remove_target, kept)).await?;
+        missing =
+            cancel_targets(session, &target, (&folder, &state), (remove_target, kept)).await?;
     }
     if !remove_target {
-        indexes::warn_of_holes(session, &folder)?;
+        indexes::warn_of_holes(session, &folder, &missing)?;
     }
     forget(folder, &state, |folder| remove(session, folder, &state))
 }

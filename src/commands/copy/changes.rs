@@ -35,6 +35,8 @@ pub(super) enum Change {
     Added,
     /// Only the source has it, although it is certainly older than the copy.
     Lost,
+    /// Only the source has it, although a merge has written it or found it in the target.
+    Vanished,
     /// Both have it, with different contents.
     Changed,
     /// Only the target has it.
@@ -46,6 +48,8 @@ pub(super) enum Change {
 pub(super) struct Changes {
     pub added: u64,
     pub lost: u64,
+    #[serde(default)]
+    pub vanished: u64,
     pub changed: u64,
     pub removed: u64,
     /// Activated tenants whose number of objects differs from the number that was read.
@@ -82,13 +86,14 @@ impl Changes {
 
     /// The number of objects that differ.
     pub fn total(&self) -> u64 {
-        self.added + self.lost + self.changed + self.removed
+        self.added + self.lost + self.vanished + self.changed + self.removed
     }
 
     /// Adds differences between objects.
     pub fn add(&mut self, more: Changes) {
         self.added += more.added;
         self.lost += more.lost;
+        self.vanished += more.vanished;
         self.changed += more.changed;
         self.removed += more.removed;
     }
@@ -97,6 +102,7 @@ impl Changes {
         let counter = match change {
             Change::Added => &mut self.added,
             Change::Lost => &mut self.lost,
+            Change::Vanished => &mut self.vanished,
             Change::Changed => &mut self.changed,
             Change::Removed => &mut self.removed,
         };
@@ -199,6 +205,8 @@ pub(super) struct Comparison {
     /// The versions that the target has; other objects are compared by their contents. `None` compares those that were
     /// updated since the start of the copy.
     pub copied: Option<Arc<Versions>>,
+    /// Set if applications use the target. Gets the keys of the objects that they have deleted since they were copied.
+    pub vanished: Option<Versions>,
     /// True if only objects that match a filter are copied.
     pub is_filtered: bool,
 }
@@ -239,6 +247,7 @@ impl Comparison {
             references,
             computed: computed_vectors(request, made)?,
             copied: None,
+            vanished: None,
             is_filtered: !selection.filters.is_empty(),
         })
     }
@@ -409,6 +418,13 @@ impl Differences<'_> {
         })
     }
 
+    fn has_vanished(&mut self, key: &Key) -> Result<bool> {
+        match &mut self.copied {
+            Some(copied) if self.of.vanished.is_some() => Ok(copied.of(key)?.is_some()),
+            _ => Ok(false),
+        }
+    }
+
     /// The next group; `None` at the end. A group may have no differences.
     pub async fn next(&mut self) -> Result<Option<ComparedGroup>> {
         let (mut found, mut doubtful) = (ComparedGroup::default(), Vec::new());
@@ -422,10 +438,17 @@ impl Differences<'_> {
             match pair {
                 Pair::Second(_) => found.changed.push((key, Change::Removed)),
                 _ if self.of.rejected.contains(&key) => {}
+                Pair::First(_) if self.has_vanished(&key)? => {
+                    found.changed.push((key, Change::Vanished))
+                }
                 Pair::First(times) => found.changed.push((key, self.of.judge(times))),
                 Pair::Both(times, _) if !self.is_copied(&key, times)? => doubtful.push(key),
                 Pair::Both(..) => {}
             }
+        }
+        if let Some(file) = &self.of.vanished {
+            let vanished = found.changed.iter().filter(|it| it.1 == Change::Vanished);
+            file.add(vanished.map(|(key, _)| (key.clone(), Version::Uncertain)))?;
         }
         self.of.compare(&doubtful, &mut found).await?;
         Ok(Some(found))

@@ -131,11 +131,18 @@ impl Member<'_> {
         if now.has_other_vectors_than(&self.source_definition)? {
             versions.clear()?;
         }
+        let is_in_use = !self.owns_target(facts)?;
         let comparison = || {
+            let mut comparison = self.comparison(now, tenants)?;
+            let made = &facts.created()?.made.definition;
+            comparison
+                .hidden
+                .extend(self.target.unwritten_references(made)?);
             Ok::<_, Error>(Comparison {
                 rejected: self.rejected(facts)?,
                 copied: Some(versions.clone()),
-                ..self.comparison(now, tenants)?
+                vanished: is_in_use.then(|| self.target.absent_keys()).transpose()?,
+                ..comparison
             })
         };
         let (name, policy) = (
@@ -196,10 +203,16 @@ impl Member<'_> {
         copied.retain(|tenant| !presence.is_deleted(tenant));
         let has_tenants = self.source_definition.has_tenants()?;
         let tenants = has_tenants.then(|| copied.into_iter().collect());
-        let skipped = match self.request.skip_references {
-            true => self.source_definition.references()?,
-            false => Vec::new(),
-        };
+        let mut skipped = self
+            .target
+            .unwritten_references(&facts.created()?.made.definition)?;
+        if self.request.skip_references {
+            skipped.extend(self.source_definition.reference_names()?);
+        }
+        let mut excused = self.rejected(facts)?;
+        if facts.changes().is_ok_and(|it| it.vanished > 0) {
+            self.target.add_absent_to(&mut excused).await?;
+        }
         let part = CopiedPart {
             source: &self.source,
             source_name: &self.request.collection,
@@ -208,13 +221,13 @@ impl Member<'_> {
             selection: Selection {
                 tenants,
                 without_vectors: self.request.skip_vectors,
-                left_out_properties: skipped.into_iter().map(|it| it.name).collect(),
+                left_out_properties: skipped,
                 ..self.selection.clone()
             },
             renames: self.renames.clone(),
             moved: self.request.moved.clone(),
             conversion: self.conversion.clone(),
-            rejected: self.rejected(facts)?,
+            rejected: excused,
             merged: !self.owns_target(facts)?,
             keeps: self.request.keeps_existing(),
             began: self.began,

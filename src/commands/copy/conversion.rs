@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{Caution, HINT_FOR_TYPES, omitted, spellings, vector_names};
+use crate::commands::receiver::{Caution, omitted, spellings, vector_names};
 use crate::commands::request::CopyOptions;
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -15,6 +15,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::Conversion;
 use crate::job::Bounds;
 use crate::model::{Definition, Key, ObjectId, Times};
+use crate::pipe::HINT_FOR_TYPES;
 use crate::pipe::{Budget, Vector, Visit};
 
 const PAGE: Budget = Budget::of(200, 4 << 20);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::commands::copy::collection_plan::{CollectionPlan, Ends, RecordedEnds};
 use crate::commands::copy::migration::{left_blocked, pause};
 use crate::commands::copy::plan::alias;
-use crate::commands::copy::request::first;
+use crate::commands::copy::request::{CATCH_UP, first};
 use crate::commands::copy::{CopyOperation, CopyOptions};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::listing::reconcile;
@@ -19,7 +19,7 @@ use crate::commands::live::source::Inactive;
 use crate::commands::receiver::{Created, decode_definitions, has_only_active_tenants};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::job::{Job, Member};
+use crate::job::{Job, Member, Pass, Phase};
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::{Client, Collection};
@@ -108,6 +108,40 @@ pub(super) async fn check_may_resume(
     pause::check_targets_unused(session, group, state).await
 }
 
+/// Refuses to continue a move whose alias somebody else has switched. The job does that only after its passes, which
+/// overwrite without looking.
+fn check_not_switched_early(group: &[CollectionPlan], earlier: &Earlier) -> Result<()> {
+    if !earlier.continues() || !CATCH_UP.is_in(&earlier.state) {
+        return Ok(());
+    }
+    for planned in group {
+        if let Err(error) = planned.check_not_in_use()
+            && has_passes_left(&earlier.folder.open_store()?.job, group)?
+        {
+            let (source, target) = (&planned.request.collection, &planned.request.name);
+            return Err(error.with_hint(format!(
+                "the copy is incomplete, so point the alias back to `{source}`; a resume then undoes what applications have written to `{target}`"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn has_passes_left(job: &Job, group: &[CollectionPlan]) -> Result<bool> {
+    let mut has_references = false;
+    for planned in group {
+        has_references |= !planned.wanted.definition.references()?.is_empty();
+    }
+    Ok(match job.phase {
+        Phase::Planned | Phase::Preparing => true,
+        // The phase stays until the first of the last stages has ended.
+        Phase::Moving(pass) => {
+            job.open_lanes().next().is_some() || pass == Pass::Objects && has_references
+        }
+        Phase::Finishing | Phase::Done(_) => false,
+    })
+}
+
 /// Refuses to delete targets that applications use.
 pub(super) async fn check_may_restart(
     session: &Session,
@@ -124,6 +158,7 @@ pub(super) async fn check_in_dry_run(
     group: &[CollectionPlan],
     earlier: &Earlier,
 ) -> Result<()> {
+    check_not_switched_early(group, earlier)?;
     let (policy, is_continued) = (session.context().policy, earlier.continues());
     let (folder, state) = earlier.job();
     let check = async |client: &Client, name: &CollectionName, marks: Marks| match ask(
@@ -163,6 +198,7 @@ pub(super) async fn recognise_targets(
     group: &[CollectionPlan],
     earlier: &Earlier,
 ) -> Result<Fate> {
+    check_not_switched_early(group, earlier)?;
     let mut fate = Fate::Continues;
     // The record of a standby identifies it.
     for (member, planned) in (0..).zip(group).filter(|(_, it)| !it.is_standby) {

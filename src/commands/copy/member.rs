@@ -11,7 +11,7 @@ use crate::commands::copy::request::{
     ALIAS, CATCH_UP, COPIES_ALIASES, is_reshaped, switches_aliases,
 };
 use crate::commands::copy::sent::Sent;
-use crate::commands::copy::source::{Matched, RecordedObjects, WrittenObjects};
+use crate::commands::copy::source::{Matched, RecordedObjects, VersionRecorder};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
@@ -300,11 +300,13 @@ impl Member<'_> {
             false => sink.counting_tenants(),
         };
         let has_begun = |lane: &Lane| is_own(lane) && (lane.seq > 0 || lane.intent.is_some());
-        let sink = match job.lanes.iter().any(has_begun) {
+        let has_begun = job.lanes.iter().any(has_begun);
+        let sink = match has_begun {
             true => sink,
             false => sink.beginning_with(self.expected().unwrap_or(u64::MAX)),
         };
-        let sink = target.resolving(sink, self.existing_objects(facts)?, None)?;
+        let versions = self.recorder()?;
+        let sink = self.first_pass_sink(sink, facts, versions.file.clone(), has_begun)?;
         let now = Definitions {
             source: self.source_definition.clone(),
             target: facts.created()?.made.definition.clone(),
@@ -313,8 +315,7 @@ impl Member<'_> {
             sent: Sent::open(&target.folder, self.number, &self.comparison(&now, &[])?)?,
             matched: self.matched()?,
             source,
-            versions: self.versions()?,
-            started: self.began - SKEW,
+            versions,
         };
         Ok((source, sink))
     }
@@ -348,7 +349,19 @@ impl Member<'_> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
-    fn existing_objects(&self, facts: &MemberFacts) -> Result<ExistingObjects> {
+    pub fn recorder(&self) -> Result<VersionRecorder> {
+        Ok(VersionRecorder {
+            file: Arc::new(self.versions()?),
+            started: self.began - SKEW,
+        })
+    }
+
+    /// Compares objects of the source with those of the target.
+    pub fn existing_objects(
+        &self,
+        facts: &MemberFacts,
+        with_vectors: bool,
+    ) -> Result<ExistingObjects> {
         let made = &facts.created()?.made.definition;
         let shape = written_shape(made, &self.renames)?;
         let ours = ContentHasher {
@@ -360,38 +373,12 @@ impl Member<'_> {
                     .reference_names(&self.source_definition)?,
             )
         };
-        ExistingObjects::of(&self.target, made, ours, !self.request.skip_vectors)
+        ExistingObjects::of(&self.target, made, ours, with_vectors)
     }
 
     /// The sink that replaces the references of objects.
     pub fn reference_sink(&self, made: &Definition) -> Result<ReferenceSink> {
         self.target.reference_sink(made, &self.renames)
-    }
-
-    /// The ends of the second pass.
-    pub fn reference_ends(&self, facts: &MemberFacts) -> Result<(WrittenObjects, ReferenceSink)> {
-        let rejected = self.rejected(facts)?;
-        let (fields, existing) = match self.request.keeps_existing() {
-            true => (self.seen.fields, Some(self.existing_objects(facts)?)),
-            false => (Fields::Properties, None),
-        };
-        let source = WrittenObjects {
-            matched: self.matched()?,
-            source: self.source(&self.copied(facts)?, fields).without_counts(),
-            rejected,
-            existing,
-        };
-        let sink = self.reference_sink(&facts.created()?.made.definition)?;
-        let sink = match self.is_resumed {
-            true => sink.after_an_earlier_run(),
-            false => sink,
-        };
-        // An object that existed before may already have references.
-        let sink = match self.request.merge || !self.target.may_append() {
-            true => sink,
-            false => sink.appending_to_new_objects(),
-        };
-        Ok((source, sink))
     }
 
     /// A comparison of both ends in these tenants, which must be active.

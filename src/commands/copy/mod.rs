@@ -17,6 +17,7 @@ mod replicas;
 mod report;
 mod request;
 mod searchable;
+mod second_pass;
 mod sent;
 mod source;
 mod sync;

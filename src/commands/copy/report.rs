@@ -12,7 +12,7 @@ use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::copy::request::{CATCH_UP, block_writes};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
-use crate::commands::receiver::{FoundConflicts, dangling_note};
+use crate::commands::receiver::{FoundConflicts, LACKS_REFERENCES, dangling_note};
 use crate::commands::session::rejects;
 use crate::commands::session::rejects::SameReason;
 use crate::count::{counted, grouped};
@@ -296,6 +296,9 @@ fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verd
         return Verdict::Complete;
     }
     notes.extend(rejects::grouped(rejects).iter().map(SameReason::sentence));
+    if rejects.iter().any(|it| it.reason == LACKS_REFERENCES) {
+        notes.push("to add the references, repeat the copy with --on-conflict overwrite, and with the ids of these objects in --ids".to_owned());
+    }
     Verdict::Incomplete
 }
 
@@ -307,6 +310,12 @@ fn judge_changes(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> V
             "missing in the target",
             "object",
             "added to the source in the meantime",
+        ),
+        (
+            changes.vanished,
+            "missing in the target",
+            "object",
+            "that another program has probably deleted there; another merge would bring them back",
         ),
         (
             changes.changed,

@@ -1,6 +1,7 @@
 //! The sources of both passes: the first one records the versions that it reads, and the second one writes references.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::commands::copy::sent::Sent;
@@ -50,22 +51,33 @@ impl Matched {
     }
 }
 
-/// Records the version of each object before it is written. The target gets that version or a later one, or the object is
+/// Records the version of an object before it is written. The target gets that version or a later one, or the object is
 /// rejected.
-pub(super) struct RecordedObjects {
-    pub source: ActivatingSource,
-    pub versions: Versions,
-    pub sent: Option<Sent>,
-    pub matched: Matched,
+pub(super) struct VersionRecorder {
+    pub file: Arc<Versions>,
     /// A time before the first read by the source's clock, in Unix milliseconds.
     pub started: i64,
 }
 
-impl RecordedObjects {
-    fn record(&self, page: Page) -> Result<Page> {
+impl VersionRecorder {
+    fn record(&self, page: &Page) -> Result<()> {
         let version =
             |(key, times): (Key, Times)| (key, Version::read_after(times.updated, self.started));
-        self.versions.add(page.times()?.into_iter().map(version))?;
+        self.file.add(page.times()?.into_iter().map(version))
+    }
+}
+
+/// The source of the first pass.
+pub(super) struct RecordedObjects {
+    pub source: ActivatingSource,
+    pub versions: VersionRecorder,
+    pub sent: Option<Sent>,
+    pub matched: Matched,
+}
+
+impl RecordedObjects {
+    fn record(&self, page: Page) -> Result<Page> {
+        self.versions.record(&page)?;
         if let Some(sent) = &self.sent {
             sent.intend(&page)?;
         }
@@ -103,32 +115,67 @@ impl Source for RecordedObjects {
     }
 }
 
-/// Objects with their properties, except those that the first pass did not write: they appear without any.
+/// The existing objects that the first pass has not written.
+pub(super) struct LeftObjects(Versions);
+
+impl LeftObjects {
+    pub fn open(path: &Path) -> Result<Self> {
+        Versions::open(path).map(LeftObjects)
+    }
+
+    /// For each of these keys: whether it is one of them.
+    pub fn among(&self, keys: &[Key]) -> Result<Vec<bool>> {
+        let sorted = Vec::from_iter(BTreeSet::from_iter(keys.iter().cloned()));
+        let (mut recorded, mut left) = (self.0.around(&sorted), HashSet::new());
+        for key in &sorted {
+            left.extend(recorded.of(key)?.map(|_| key));
+        }
+        Ok(keys.iter().map(|key| left.contains(key)).collect())
+    }
+}
+
+/// What becomes of the objects that the first pass has neither written nor rejected.
+pub(super) enum Unwritten {
+    None,
+    Kept(LeftObjects),
+    /// The second pass compares and overwrites them.
+    Overwritten {
+        left: Arc<LeftObjects>,
+        versions: VersionRecorder,
+    },
+    /// An earlier release has kept them without a record, so the target tells which ones: an object that lacks only its
+    /// references was either written or rejected.
+    Unrecorded(Box<ExistingObjects>),
+}
+
+/// The source of the second pass. Objects that it must not write appear without properties.
 pub(super) struct WrittenObjects {
     pub source: ActivatingSource,
     pub matched: Matched,
-    pub rejected: BTreeSet<Key>,
-    /// Set if the first pass kept existing objects. Positions in a live source change, so the target tells which ones:
-    /// an object that lacks only its references was either written or rejected.
-    pub existing: Option<ExistingObjects>,
+    pub rejected: Arc<BTreeSet<Key>>,
+    pub unwritten: Unwritten,
 }
 
 impl WrittenObjects {
     async fn show(&self, page: Page) -> Result<Page> {
-        let lacking = match &self.existing {
-            Some(existing) => Some(
-                existing
-                    .lacking_references(&page)
-                    .await
-                    .map_err(of_target)?,
-            ),
-            None => None,
+        let are_kept = match &self.unwritten {
+            Unwritten::None => vec![false; page.keys.len()],
+            Unwritten::Kept(left) => left.among(&page.keys)?,
+            Unwritten::Overwritten { left, versions } => {
+                let all = page.keys.iter().zip(left.among(&page.keys)?);
+                let left: HashSet<&Key> = all.filter(|it| it.1).map(|it| it.0).collect();
+                versions.record(&page.only(|key| left.contains(key)))?;
+                vec![false; page.keys.len()]
+            }
+            Unwritten::Unrecorded(existing) => {
+                let lacking = existing.lacking_references(&page).await;
+                let lacking = lacking.map_err(of_target)?;
+                page.keys.iter().map(|key| !lacking.contains(key)).collect()
+            }
         };
-        let is_written = |key: &Key| {
-            !self.rejected.contains(key) && lacking.as_ref().is_none_or(|keys| keys.contains(key))
-        };
-        let written = PropertiesOf(page.keys.iter().map(is_written).collect());
-        let objects = Arc::new(Masked(page.objects, written));
+        let all = page.keys.iter().zip(are_kept);
+        let shown = all.map(|(key, is_kept)| !is_kept && !self.rejected.contains(key));
+        let objects = Arc::new(Masked(page.objects, PropertiesOf(shown.collect())));
         Ok(Page { objects, ..page })
     }
 }

@@ -12,7 +12,7 @@ use crate::commands::copy::report::Judged;
 use crate::commands::copy::request::{CATCH_UP, block_writes, switches_aliases};
 use crate::commands::copy::sync;
 use crate::commands::live::tenants::sink::ActivatingSink;
-use crate::commands::receiver::{Finished, dependents, is_needed_later};
+use crate::commands::receiver::{Finished, dependents, is_needed_later, second_pass_ends};
 use crate::commands::session::rejects::{self, SameReason};
 use crate::commands::session::{Session, add_to_report};
 use crate::engine::{Ends, FarSource, Stage as _, Verb};
@@ -325,17 +325,14 @@ impl Verb for Copy<'_> {
         sync::sync_referenced(&self.members).await?;
         let doing = "write the references";
         self.session.reporter.event(&Event::Stage { doing });
-        let mut ends = Vec::new();
-        let group: Vec<_> = self.members.iter().map(|it| &it.target).collect();
+        let mut all = Vec::new();
         for (member, facts) in open {
             if member.has_references()? {
-                let (source, sink) = member.reference_ends(facts)?;
-                let sink = ActivatingSink::new(sink, member.target.needed_for_references(&group));
-                ends.push((member.number, (source, sink)));
+                all.push(member.second_pass(facts).await?);
             }
         }
-        let (sources, sinks) = Group::of(ends).unzip();
-        Ok(Ends::new(sources, sinks))
+        let group: Vec<_> = self.members.iter().map(|it| &it.target).collect();
+        second_pass_ends(&group, all)
     }
 
     fn summary(&self, job: &Job, facts: &CopyFacts) -> Result<Summary> {

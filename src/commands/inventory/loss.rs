@@ -67,7 +67,9 @@ pub(super) fn warn_before(
     for loss in holdings.losses.before(taken) {
         let shrinkage = Shrinkage::before(holdings, loss, taken);
         let flag = use_archive(&storage.path(&shrinkage.earlier.file));
-        session.warn(&format!("{shrinkage}; to restore that one, pass{flag}"));
+        session.warn(&format!(
+            "{shrinkage}; to restore that one, give `col restore` the flag{flag}"
+        ));
     }
 }
 

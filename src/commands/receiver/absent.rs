@@ -1,6 +1,8 @@
 //! Names the objects that a job has stored and that a count has missed. The server has not restarted unnoticed, or the search
 //! check has run since, so another program has deleted them and they are not written again.
 
+use std::collections::BTreeSet;
+
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, Versions};
@@ -38,6 +40,16 @@ impl Target<'_> {
             result.absent = found;
         }
         self.record_findability(&result)
+    }
+
+    /// A comparison leaves these objects out, because the job reports them already.
+    pub async fn add_absent_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
+        let absent = self.absent_keys()?;
+        let mut recorded = absent.between(None, None);
+        while let Some((key, _)) = recorded.next().await? {
+            keys.insert(key);
+        }
+        Ok(())
     }
 
     async fn find_absent_in(

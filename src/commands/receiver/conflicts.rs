@@ -18,7 +18,7 @@ use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::receiver::{Target, Wording};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
-use crate::job::{ConflictPolicy, Job, Lane, Member, Receipt, TenantTally};
+use crate::job::{ConflictPolicy, Job, Lane, Member, Pass, Receipt, TenantTally};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Reject, Sink};
@@ -27,7 +27,7 @@ use decision::{Decision, Decisions, Resolver, Scope};
 pub(in crate::commands) use lookup::ExistingObjects;
 
 /// The reason for an object that an interrupted job may have left. The policy forbids completing it.
-const LACKS_REFERENCES: &str =
+pub(in crate::commands) const LACKS_REFERENCES: &str =
     "it exists without some of its references, and --on-conflict does not allow adding them";
 
 /// The reason for an object that the job has seen in the target, and that is gone.
@@ -37,7 +37,7 @@ pub(in crate::commands) const STAYS_DELETED: &str =
 /// The line of a plan about the window that remains.
 pub(in crate::commands) const OTHER_WRITERS: (&str, &str) = (
     "other writers",
-    "their changes are kept, except during the one request that writes the same object",
+    "what they change during the job is kept, except during the one request that writes the same object",
 );
 
 /// The file with the objects that a merge has seen in its target. A power failure or another machine may lack some.
@@ -55,13 +55,22 @@ pub(in crate::commands) struct ConflictSink {
     sink: CollectionSink,
     resolver: Option<Arc<Resolver>>,
     stored: Option<Versions>,
+    on_left: Option<Box<OnLeft>>,
 }
+
+type OnLeft = dyn Fn(&[Key]) -> Result<()> + Send + Sync;
 
 impl ConflictSink {
     /// Adds the keys of the accepted objects to this file.
     pub fn listing_in(self, stored: Versions) -> Self {
         let stored = Some(stored);
         ConflictSink { stored, ..self }
+    }
+
+    /// Calls `on_left` with the existing objects of each batch that were not written, before the batch is committed.
+    pub fn telling(self, on_left: impl Fn(&[Key]) -> Result<()> + Send + Sync + 'static) -> Self {
+        let on_left: Option<Box<OnLeft>> = Some(Box::new(on_left));
+        ConflictSink { on_left, ..self }
     }
 
     /// The batch of the objects that the first look lets through.
@@ -138,6 +147,7 @@ impl Target<'_> {
             sink,
             resolver: self.rules.merge.then(resolver).transpose()?,
             stored: None,
+            on_left: None,
         })
     }
 }
@@ -228,8 +238,7 @@ pub(in crate::commands) struct FoundConflicts {
     overwritten: u64,
     /// They differ and were not changed.
     pub kept: u64,
-    /// They and the new ones.
-    accepted: u64,
+    added: u64,
 }
 
 impl FoundConflicts {
@@ -238,15 +247,22 @@ impl FoundConflicts {
             let lane = job.lane(receipt.lane);
             lane.is_some_and(|lane| lane.member == member)
         };
-        let mut found = FoundConflicts {
-            accepted: job.tally_of(member).accepted,
-            ..FoundConflicts::default()
-        };
+        let (mut found, mut written) = (FoundConflicts::default(), 0);
         for receipt in job.receipts.iter().filter(is_its) {
             found.equal += u64::from(receipt.conflicts.equal);
             found.overwritten += u64::from(receipt.conflicts.overwritten);
             found.kept += u64::from(receipt.conflicts.kept);
+            if job
+                .lane(receipt.lane)
+                .is_some_and(|it| it.pass == Pass::Objects)
+            {
+                let all = 0..u64::from(receipt.written.count());
+                written += all.filter(|at| receipt.written.has(*at)).count() as u64;
+            }
         }
+        // The first pass also accepts existing objects that the second one rejects.
+        let existing = found.equal + found.overwritten + found.kept;
+        found.added = written.min(job.tally_of(member).accepted.saturating_sub(existing));
         found
     }
 
@@ -259,7 +275,7 @@ impl FoundConflicts {
                 grouped(self.equal),
                 grouped(self.overwritten),
                 grouped(self.kept),
-                crate::count::counted(self.accepted.saturating_sub(existing), "object")
+                counted(self.added, "object")
             )
         })
     }
@@ -313,6 +329,9 @@ impl Sink for ConflictSink {
         }
         for (key, decision) in batch.decisions.iter().flat_map(|it| it.decided()) {
             add_decision(&mut applied, key, decision);
+        }
+        if let Some(on_left) = self.on_left.as_ref().filter(|_| !applied.left.is_empty()) {
+            on_left(&applied.left)?;
         }
         if let Some(stored) = &self.stored {
             let rejected: HashSet<&Key> = applied.rejects.iter().map(|it| &it.key).collect();

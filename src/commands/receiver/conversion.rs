@@ -109,6 +109,7 @@ impl Reshape {
                 text,
             });
         }
+        all.extend(self.misspelt_properties(source)?);
         let known = source.vectors()?.named;
         let named = self
             .patch
@@ -128,6 +129,26 @@ impl Reshape {
             });
         }
         Ok(all)
+    }
+
+    /// A name with a `dataType` is a new property, so a typing error in a change of the type cannot be refused.
+    fn misspelt_properties(&self, source: &Definition) -> Result<Option<Caution>> {
+        let (known, patch) = (source.properties()?, self.by_name());
+        let is_unchanged = |name: &&str| patch.names().all(|it| stored_name(it) != *name);
+        let new = patch.names().filter(|name| find(&known, name).is_none());
+        let sentences = Vec::from_iter(new.filter_map(|name| {
+            let meant = closest(
+                name,
+                known.iter().map(|it| it.name.as_str()).filter(is_unchanged),
+            )?;
+            Some(format!(
+                "the patch adds an empty property `{name}` and leaves `{meant}` as it is"
+            ))
+        }));
+        Ok((!sentences.is_empty()).then(|| Caution {
+            topic: "similar names",
+            text: sentences.join("; "),
+        }))
     }
 
     /// Refuses a property that holds references at one end and values at the other.
@@ -222,10 +243,6 @@ impl Reshape {
         ))
     }
 }
-
-/// The hint for values that cannot get their new type.
-pub(in crate::commands) const HINT_FOR_TYPES: &str =
-    "correct the values, or give the property a type that fits them";
 
 fn vector_words(name: &str) -> String {
     match name {

@@ -130,19 +130,23 @@ pub(super) fn cancel_hint(state: &State) -> String {
 
 /// `jobs cancel`: restores the settings of the targets. Those that the job created are removed on request. `kept`
 /// describes a collection that stays.
+/// Returns the collections that were to be kept and do not exist.
 pub(in crate::commands) async fn cancel_targets(
     session: &Session,
     client: &Client,
     (folder, state): (&JobFolder, &State),
     (remove, kept): (bool, impl Fn(&CollectionName) -> String),
-) -> Result<()> {
-    let all = Created::all(folder, state)?;
+) -> Result<Vec<CollectionName>> {
+    let (all, mut missing) = (Created::all(folder, state)?, Vec::new());
     match remove {
         true => remove_created(session, client, &all, state).await?,
         false => {
             for Created { name, .. } in &all {
                 let note = match client.collection(name).await {
-                    Ok(Collection::Missing) => format!("collection `{name}` does not exist"),
+                    Ok(Collection::Missing) => {
+                        missing.push(name.clone());
+                        format!("collection `{name}` does not exist")
+                    }
                     _ => kept(name),
                 };
                 session.reporter.event(&Event::Note(&note));
@@ -162,7 +166,8 @@ pub(in crate::commands) async fn cancel_targets(
     }
     obligations::put_back_except(session, (folder, state), client, &gone).await?;
     // Last, because only active tenants identify a collection.
-    undo::in_targets(session, client, folder, state).await
+    undo::in_targets(session, client, folder, state).await?;
+    Ok(missing)
 }
 
 /// Removes the collections only if the job is proven to have created each of them.

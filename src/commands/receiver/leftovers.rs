@@ -67,7 +67,7 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
                 _ => "a restore of the same archive with --merge or --replace",
             };
             session.warn(&format!(
-                "objects that the job has written to `{name}` may lack their references; {remedy} adds them"
+                "objects that the job has written to `{name}` may lack their references; {remedy} adds them, or names them if it has --on-conflict skip or newer"
             ));
         }
         let marks = Marks::read(folder, &state, &name)?;

@@ -35,6 +35,7 @@ mod restart;
 mod roles;
 mod searchable;
 mod searched;
+mod second_pass;
 mod tenants;
 mod times;
 mod training;
@@ -60,11 +61,11 @@ pub(super) use by_hand::put_by_hand;
 pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};
 pub(super) use conflicts::overwrite::{OverwriteSink, PlainSinks};
 pub(super) use conflicts::{
-    ConflictSink, ExistingObjects, FoundConflicts, OTHER_WRITERS, STAYS_DELETED, compared_path,
-    refuse_conflict, refuse_conflicts, seen_path,
+    ConflictSink, ExistingObjects, FoundConflicts, LACKS_REFERENCES, OTHER_WRITERS, STAYS_DELETED,
+    compared_path, refuse_conflict, refuse_conflicts, seen_path,
 };
 pub(super) use contents::{Content, ContentHasher};
-pub(super) use conversion::{HINT_FOR_TYPES, omitted};
+pub(super) use conversion::omitted;
 pub(super) use created::{Created, cancel_targets, has_only_active_tenants};
 pub(super) use creation::Made;
 pub(super) use dangling::{Dangling, dangling_note};
@@ -87,6 +88,7 @@ pub(super) use references::{BadReference, bad_reference};
 pub(super) use restart::{make_room, restart_questions};
 pub(super) use roles::locked_out_roles;
 pub(super) use searchable::Writer;
+pub(super) use second_pass::{FirstPass, Overwriting, SecondPassOf, second_pass_ends};
 pub(super) use tenants::{Aliases, has_aliases};
 pub(super) use training::Likeness;
 pub(super) use vectorizer::{inherit, reads_references};

@@ -77,7 +77,9 @@ impl Rules {
     pub fn conflicts(&self, there: &Collection) -> &'static str {
         match there {
             Collection::Alias(_) => IS_ALIAS,
-            Collection::Found(_) if !self.merge => "the collection exists; --merge is required",
+            Collection::Found(_) if !self.merge => {
+                "the collection exists; pass --merge, or choose another name"
+            }
             Collection::Found(_) if self.retried_since.is_some() => {
                 "objects that were changed since are kept"
             }

@@ -1,6 +1,9 @@
 //! Checks that the collections exist to which the target refers. The server accepts neither a definition with a property
 //! for a missing collection nor its objects.
 
+use std::collections::BTreeSet;
+
+use crate::commands::receiver::Target;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::{CollectionName, DataType, Definition};
@@ -18,6 +21,14 @@ impl BadReference {
     /// A hint if the missing collection is a data type with a capital letter.
     pub fn meant_type(&self) -> Option<String> {
         DataType::meant_by(&self.target).filter(|_| !self.is_there)
+    }
+}
+
+impl Target<'_> {
+    /// The references that the collection, which has the definition `made`, had before a merge, and that the job does not write.
+    /// Objects that are equal in everything else keep them.
+    pub fn unwritten_references(&self, made: &Definition) -> Result<BTreeSet<String>> {
+        Ok(&made.reference_names()? - &self.definition.reference_names()?)
     }
 }
 

@@ -28,6 +28,7 @@ pub(in crate::commands) async fn cancel(
     if !remove_target {
         tidy(session, server, &folder).await?;
     }
+    let mut missing = Vec::new();
     if indexes::has_nudges(&folder)?
         || !folder.obligations()?.is_empty()
         || !TenantRecord::all(&folder)?.is_empty()
@@ -37,10 +38,10 @@ pub(in crate::commands) async fn cancel(
         let kept =
             |name: &CollectionName| format!("the partly restored collection `{name}` is kept");
         indexes::put_back(session, &client, &folder).await?;
-        cancel_targets(session, &client, (&folder, state), (remove_target, kept)).await?;
+        missing = cancel_targets(session, &client, (&folder, state), (remove_target, kept)).await?;
     }
     if !remove_target {
-        indexes::warn_of_holes(session, &folder)?;
+        indexes::warn_of_holes(session, &folder, &missing)?;
         let settings = &state.spec.identity.settings;
         if settings.iter().any(|(name, _)| name == "replace") {
             session.warn("what the job has replaced stays, so the collection may differ from the archive and from its earlier state; to make it equal to the archive, repeat the restore");

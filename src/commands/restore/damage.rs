@@ -187,7 +187,7 @@ impl RestoreOperation<'_> {
 }
 
 /// The hint for a damaged archive that cannot even be opened, if there is an older one.
-pub(crate) fn remedy_for_unreadable(session: &Session, path: &Path) -> Option<String> {
+pub(super) fn remedy_for_unreadable(session: &Session, path: &Path) -> Option<String> {
     if !session.is_dry_run {
         record::unreadable(path);
     }

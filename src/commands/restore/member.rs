@@ -10,7 +10,6 @@ use crate::commands::compare::diff;
 use crate::commands::compare::diff::{Change, Comparison, Difference, RestoredPart};
 use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::identity::replicas;
@@ -125,8 +124,13 @@ impl Member<'_> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
-    /// The sink of the first pass. With `only_creates`, it leaves existing objects to the second one.
-    pub fn sink(&self, job: &Job, facts: &MemberFacts, only_creates: bool) -> Result<ConflictSink> {
+    /// True if the first pass leaves existing objects to the second one, which writes them with their references.
+    pub fn overwrites_later(&self) -> Result<bool> {
+        Ok(self.target.rules.replaces() && self.has_references()?)
+    }
+
+    /// The sink of the first pass.
+    pub fn sink(&self, job: &Job, facts: &MemberFacts) -> Result<ConflictSink> {
         let sink = self.object_sink(facts)?;
         let has_begun = |lane: &Lane| lane.seq > 0 || lane.intent.is_some();
         let mut lanes = job.lanes.iter().filter(|lane| lane.member == self.number);
@@ -135,9 +139,10 @@ impl Member<'_> {
             false => sink.beginning_with(facts.taken()?.expected),
         };
         let (existing, until) = (self.existing_objects(facts)?, self.overwrite_until()?);
-        let sink = match only_creates {
-            true => self.target.creating(sink, existing, until)?,
-            false => self.target.resolving(sink, existing, until)?,
+        let sink = if self.overwrites_later()? {
+            self.target.creating(sink, existing, until)?
+        } else {
+            self.target.resolving(sink, existing, until)?
         };
         Ok(sink.listing_in(self.stored_keys()?))
     }
@@ -145,6 +150,7 @@ impl Member<'_> {
     /// The sink for the existing objects that the first pass has left.
     pub fn overwrite_sink(&self, facts: &MemberFacts) -> Result<OverwriteSink> {
         let plain = PlainSinks {
+            whole: self.target.sink(&facts.made()?.definition)?,
             objects: self.object_sink(facts)?,
             references: self.second_pass_sink(facts)?,
         };
@@ -290,15 +296,18 @@ impl Member<'_> {
     ) -> Result<Comparison> {
         let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
         if self.target.absent()?.count > 0 {
-            let absent = self.target.absent_keys()?;
-            let mut keys = absent.between(None, None);
-            while let Some((key, _)) = keys.next().await? {
-                rejected.insert(key);
-            }
+            self.target.add_absent_to(&mut rejected).await?;
+        }
+        let mut selection = self.selection(facts)?;
+        if !self.request.replace {
+            let others = self
+                .target
+                .unwritten_references(&facts.made()?.definition)?;
+            selection.left_out_properties.extend(others);
         }
         let part = RestoredPart {
             archive: Archive::clone(&self.archive),
-            selection: self.selection(facts)?,
+            selection,
             definition: self.target.definition.clone(),
             client: &self.target.client,
             renames: self.renames.clone(),

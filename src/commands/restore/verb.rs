@@ -393,7 +393,7 @@ impl Verb for Restore<'_> {
                 of_shares.get_or_insert_default().extend(lanes);
             }
             sources.push((member.number, source));
-            let sink = member.sink(job, facts, second_pass::overwrites(member, &self.members)?)?;
+            let sink = member.sink(job, facts)?;
             let sink = member.training(sink, job, facts)?;
             let sink = ActivatingSink::new(sink, vec![member.target.inactive.clone()]);
             sinks.push((member.number, sink.expecting(facts.objects_by_tenant()?)));

@@ -405,6 +405,15 @@ pub(super) fn kept(state: &State, tally: &Tally) -> String {
     match state.spec.identity.kind {
         _ if state.spec.identity.is_repair() => "what was repaired so far".to_owned(),
         JobKind::Backup => format!("{done} in the unfinished archive"),
+        // The first pass of a merge counts the existing objects that only the second one overwrites.
+        JobKind::Restore | JobKind::Copy
+            if state.stage == State::MOVING_REFERENCES
+                || state.stage == State::MOVING_OBJECTS && state.spec.identity.merge =>
+        {
+            format!(
+                "{done} in the target collection; some may still have their old contents or lack their references"
+            )
+        }
         JobKind::Restore | JobKind::Copy => {
             format!("{done} in the target collection")
         }

@@ -241,7 +241,7 @@ impl<'a> Scene<'a> {
         } else {
             let file = quoted(&before.file);
             format!(
-                "`elysiactl col restore {file} --merge --on-conflict newer{profile}{server}{from}`; then, or if the loss is intended, {accept}"
+                "`elysiactl col restore {file} --merge --on-conflict newer{profile}{server}{from}` brings the objects back; afterwards, or if the loss is intended, clear this problem with {accept}"
             )
         };
         Finding::problem("shrunk", message, remedy).about(&[name])

@@ -346,8 +346,8 @@ fn phase_name(phase: &Phase) -> &'static str {
     match phase {
         Phase::Planned => "planned",
         Phase::Preparing => "preparing",
-        Phase::Moving(Pass::Objects) => "moving objects",
-        Phase::Moving(Pass::References) => "moving references",
+        Phase::Moving(Pass::Objects) => State::MOVING_OBJECTS,
+        Phase::Moving(Pass::References) => State::MOVING_REFERENCES,
         Phase::Finishing => "finishing",
         Phase::Done(_) => "done",
     }

@@ -37,6 +37,11 @@ impl Client {
         if is_too_large(status) {
             return refused("rejects the message as too large").with_reaction(Reaction::TooLarge);
         }
+        if let Some(name) = missing_class(&said) {
+            let message = format!("collection `{name}` no longer exists");
+            return Error::new(self.role().refused(), message)
+                .with_hint("it was deleted while it was read");
+        }
         match status.code() {
             Code::PermissionDenied => Error::new(
                 Kind::Unauthorised,
@@ -52,7 +57,10 @@ impl Client {
             Code::DeadlineExceeded => {
                 transient("is not available").with_reaction(Reaction::TimedOut { after })
             }
-            Code::Unavailable | Code::Cancelled | Code::Aborted | Code::ResourceExhausted => {
+            Code::Unavailable => transient("is not available")
+                .with_reaction(Reaction::Transient { after })
+                .with_hint("start the server or check --grpc-url, then resume"),
+            Code::Cancelled | Code::Aborted | Code::ResourceExhausted => {
                 transient("is not available").with_reaction(Reaction::Transient { after })
             }
             Code::Unknown | Code::Internal | Code::DataLoss if is_final(&said) => {
@@ -116,6 +124,12 @@ fn is_too_large(status: &Status) -> bool {
         "message length too large",
     ];
     WORDS.iter().any(|words| status.message().contains(words))
+}
+
+/// The collection that a search did not find.
+fn missing_class(said: &str) -> Option<&str> {
+    said.strip_prefix("could not find class ")?
+        .strip_suffix(" in schema")
 }
 
 /// True for texts after which a retry does not help.

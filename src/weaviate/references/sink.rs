@@ -35,7 +35,7 @@ pub(super) const DELETED: &str = "it was deleted before its references were writ
 pub(super) const CHANGED: &str = "its references were changed in the meantime and are kept";
 
 /// The reason for an object that another program has written between the passes.
-const REWRITTEN: &str = "another program has changed it, so its references were not written";
+const REWRITTEN: &str = "it has changed since the job wrote it, so its references were not written";
 
 /// Makes the lookout for the objects of a page.
 type Watch = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::pipe::CANNOT_BECOME;
+use crate::pipe::{CANNOT_BECOME, HINT_FOR_TYPES};
 
 /// The cause of a rejection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ pub fn reason_of(words: &str) -> Reason {
     {
         return Reason {
             words: what.to_owned(),
-            hint: None,
+            hint: Some(HINT_FOR_TYPES),
             is_of_definition: false,
         };
     }

@@ -141,6 +141,7 @@ fn a_value_that_does_not_fit_costs_its_object_and_is_named() {
                 id(2)
             ),
         );
+        says(&ended, "correct the values, or give the property a type");
         assert_eq!(values(&world, "New", "year"), json!([2021, 2023]));
         let patch = json!({"properties": {"state": {"dataType": ["int"]}}});
         refused(&world, verb, &patch, 14, "`dry` is not a number");
@@ -289,6 +290,7 @@ fn mistakes_beside_the_properties_are_refused_before_any_write() {
             json!({"vectorIndexConfig": {"distance": "cosin"}}),
             "choose one of cosine",
         ),
+        (json!({"propertys": {"sown": null}}), "`properties`"),
         (json!({"vectorIndexType": "flatt"}), "did you mean `flat`?"),
         (
             json!({"vectorConfig": {"other": {}}}),
@@ -296,6 +298,37 @@ fn mistakes_beside_the_properties_are_refused_before_any_write() {
         ),
     ] {
         refused(&world, VERBS[0], &patch, 2, said);
+    }
+}
+
+#[test]
+fn a_new_property_with_almost_the_name_of_an_old_one_gets_a_warning() {
+    let world = seeds();
+    for verb in &VERBS[..2] {
+        let patch =
+            json!({"properties": {"yaer": {"dataType": ["int"]}, "note": {"dataType": ["text"]}}});
+        let ended = patched(&world, verb, &patch).with(0);
+        says(
+            &ended,
+            "adds an empty property `yaer` and leaves `year` as it is",
+        );
+        assert!(!ended.stderr.contains("`note`"), "{ended:#?}");
+    }
+}
+
+#[test]
+fn references_that_a_merge_does_not_write_are_no_difference() {
+    let next = json!([{"beacon": format!("weaviate://localhost/Old/{}", id(1))}]);
+    let world = world(
+        json!({"properties": [property("title", "text"), property("next", "Old")]}),
+        json!([{"properties": {"title": "one", "next": next}}]),
+    );
+    world.run(VERBS[0]).with(0);
+    write(&world, "patch.json", &json!({"properties": {"next": null}}));
+    for verb in &VERBS[..2] {
+        let flags = "--schema-patch patch.json --merge --force-schema --force --verify";
+        world.run(&format!("{verb} {flags}")).with(0);
+        assert!(values(&world, "New", "next")[0].is_array());
     }
 }
 

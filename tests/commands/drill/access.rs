@@ -166,7 +166,7 @@ fn no_key_is_lost_with_a_kill_or_a_reply() {
 fn a_backup_that_is_resumed_by_its_id_has_the_roles() {
     let source = source();
     add_role(&source, "later", "read_data", "*");
-    let backup = "col backup Article -o second --with-access";
+    let backup = "col backup Article -o second --with-access --transport rest";
     source.run_killed(backup, 1, ("GET", "/v1/objects"), Moment::After);
     let job = source.unfinished().unwrap();
     source.run(&format!("jobs resume {job}")).with(0);

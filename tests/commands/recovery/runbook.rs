@@ -103,7 +103,11 @@ fn the_server_and_the_state_folder_are_gone() {
 #[test]
 fn one_collection_was_emptied_last_tuesday() {
     let site = Site::after_a_night();
-    let (server, tuesday) = (&site.server, Timestamp::now().to_string());
+    let (server, tuesday) = (&site.server, Timestamp::now());
+    // The time of an archive has whole seconds.
+    while Timestamp::now().as_second() == tuesday.as_second() {
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
     server.store().fill("Note", 1, 4, 2);
     let expected = contents(server);
     server.run("col clear Note --force --method by-id").with(0);
@@ -111,7 +115,7 @@ fn one_collection_was_emptied_last_tuesday() {
     assert_says(&site.night(), "`Note` has shrunk");
     let adapted = |line: &String| {
         line.replace("Article", "Note")
-            .replace("2026-02-03 09:00", &tuesday)
+            .replace("2026-02-03 09:00", &tuesday.to_string())
     };
     let commands: Vec<String> = commands("emptied").iter().map(adapted).collect();
     let [list, restore] = &commands[..] else {

@@ -21,7 +21,7 @@ fn the_interrupted_batch_of_a_replace_is_indexed() {
     import(&world, "", &[0, 1, 2], &json!({"title": "spoilt"}));
     world.run_killed(
         &format!("{restore} --replace --force --workers 1"),
-        1,
+        2,
         WRITE,
         Moment::After,
     );
@@ -61,6 +61,7 @@ fn a_collection_that_was_never_created_is_not_called_kept() {
         let ended = cancel(&world);
         assert_says(&ended, "collection `Copy` does not exist");
         assert!(!ended.stderr.contains("is kept"), "{ended:#?}");
+        assert!(!ended.stderr.contains("col check"), "{ended:#?}");
     }
 }
 

@@ -189,7 +189,7 @@ fn requests_are_small_once_another_writer_has_been_seen() {
         world
             .writes()
             .iter()
-            .filter(|it| **it == "POST /v1/batch/objects")
+            .filter(|it| it.starts_with("POST /v1/batch/objects"))
             .count()
     };
     let (alone, contended) = (writes(|_| {}), writes(|store| update(store, 0)));
@@ -208,7 +208,7 @@ fn vanishes_during_a_restore(flags: &str) {
     world.store().add_alias("Live", "Article");
     let restore = back_up(&world, "--batch-size 10 --workers 1");
     let store = world.store().clone();
-    world.at_request(2, WRITE, move || {
+    world.at_request(3, WRITE, move || {
         let last = store.dump("Copy").pop().unwrap();
         store.put("Copy", "", last.id, None);
     });
@@ -224,4 +224,55 @@ fn vanishes_during_a_restore(flags: &str) {
     let merge = hint.split('`').next().unwrap();
     world.run(&format!("{merge} --force")).with(0);
     world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn an_object_that_is_deleted_from_the_target_of_a_merging_copy_stays_deleted() {
+    for nodes in [1, 3] {
+        let (store, mut definition) = (
+            Store::cluster(nodes),
+            elysiactl::sandbox::sample_definition("Article"),
+        );
+        definition["replicationConfig"] = json!({"factor": nodes});
+        store.create(&definition).unwrap();
+        store.fill("Article", 20, 4, 1);
+        store.advance_clock(std::time::Duration::from_hours(1));
+        let world = World::over(elysiactl::sandbox::Settings::default(), store.clone());
+        world.run("col copy Article Copy").with(0);
+        let all = store.dump("Copy");
+        store.put("Copy", "", all[19].id, None);
+        world.at_request(1, WRITE, move || store.put("Copy", "", all[0].id, None));
+
+        let flags = "--merge --on-conflict skip --force --verify --batch-size 5 --workers 1";
+        let ended = world.run(&format!("col copy Article Copy {flags}")).with(3);
+        assert_says(&ended, "1 object that another program has probably deleted");
+        assert_eq!(world.store().count("Copy"), 19);
+    }
+}
+
+#[test]
+fn an_object_that_a_failed_look_has_shown_stays_deleted() {
+    let (world, restore) = behind_its_archive(10);
+    let id = sample_id("Article", 1, 0);
+    // A look lists the ids, and then reads the objects with their vectors.
+    let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
+    let listings = AtomicUsize::new(0);
+    world.sandbox.on_request(move |request| {
+        let is_page = request.status.is_none() && request.path.contains("limit=2000");
+        if is_page && listings.fetch_add(1, Relaxed) == 1 {
+            store.put("Article", "", id, None);
+            faults.add(Rule::new(
+                "GET",
+                &request.path,
+                When::Nth(1..=1),
+                bad_gateway(),
+            ));
+        }
+    });
+    let flags = "--merge --on-conflict newer --transport rest";
+    assert_says(
+        &world.run(&format!("{restore} {flags}")).with(3),
+        "stays deleted",
+    );
+    assert!(world.store().object("Article", "", id).is_none());
 }

@@ -80,9 +80,10 @@ fn a_tenant_that_the_key_no_longer_sees_stays() {
         readable_tenants: Some(&["a"]),
         ..Settings::default()
     };
+    // The sandbox hides tenants only from REST.
     sites.source = World::over(settings, sites.source.store().clone());
     sites.sync_without_writes(
-        "--tenant * --moved --max-deletes 100%",
+        "--transport rest --tenant * --moved --max-deletes 100%",
         3,
         "may not see in the source: b",
     );

@@ -60,7 +60,7 @@ fn check_backup(world: &World, ended: &Ended) {
 }
 
 fn check_clear(world: &World, _: &Ended) {
-    let fresh = World::with(0).over_grpc();
+    let fresh = World::with(0);
     assert_eq!(world.store().count("Article"), 0);
     assert_eq!(
         world.store().definition("Article"),
@@ -75,7 +75,7 @@ fn check_clear(world: &World, _: &Ended) {
 
 /// The number of requests in an undisturbed run.
 fn requests_of(case: &Case, snapshot: &Snapshot) -> u64 {
-    let world = World::like(snapshot).over_grpc();
+    let world = World::like(snapshot);
     let ended = world.run(&format!("{} --resume", case.words)).with(0);
     let requests = world.sandbox.requests().len() as u64;
     (case.check)(&world, &ended);
@@ -85,7 +85,7 @@ fn requests_of(case: &Case, snapshot: &Snapshot) -> u64 {
 /// Kills one run at this request and lets a second one finish.
 fn kill_and_resume(case: &Case, snapshot: &Snapshot, number: u64, moment: Moment, by_id: bool) {
     let told = format!("`{}` killed at request {number}, {moment:?}", case.words);
-    let world = World::like(snapshot).over_grpc();
+    let world = World::like(snapshot);
     let words = format!("{} --resume", case.words);
     let ended = world.run_killed(&words, number, ANY, moment);
     assert_eq!(ended.signal, Some(9), "{told}: {ended:#?}");
@@ -136,7 +136,7 @@ fn collection() -> Snapshot {
 /// An archive of the collection in a separate folder.
 fn archive(snapshot: &Snapshot) -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
-    let world = World::like(snapshot).over_grpc();
+    let world = World::like(snapshot);
     let output = folder.path().display();
     let ended = world
         .run(&format!("col backup Article -z -o {output}"))
@@ -224,7 +224,7 @@ fn a_clear_that_deletes_the_definition_too_survives_a_kill_at_each_of_its_reques
 fn a_resume_creates_a_collection_that_was_deleted_before_a_kill() {
     let snapshot = collection();
     for (number, moment) in [(2, Moment::Before), (2, Moment::After)] {
-        let world = World::like(&snapshot).over_grpc();
+        let world = World::like(&snapshot);
         // The first creation is that of the scratch collection.
         let kind = ("POST", "/v1/schema");
         let ended = world.run_killed("col clear Article --force", number, kind, moment);
@@ -253,7 +253,7 @@ fn a_job_that_is_killed_repeatedly_finishes_in_the_end() {
         (Case::restore(&archive, 2), 9, ("POST", "/v1/batch/objects")),
         (clear, 60, ANY),
     ] {
-        let world = World::like(&snapshot).over_grpc();
+        let world = World::like(&snapshot);
         let words = format!("{} --resume", case.words);
         let mut kills = 0;
         let ended = loop {
@@ -276,7 +276,7 @@ fn a_job_that_is_killed_repeatedly_finishes_in_the_end() {
 /// The two runs start in different folders.
 #[test]
 fn a_job_is_resumed_from_any_folder() {
-    let world = World::with(OBJECTS).over_grpc();
+    let world = World::with(OBJECTS);
     let words = "col backup Article -o out --batch-size 40 --verify";
     let pages = ("GET", "/v1/objects?class=Article&limit=40");
     world.run_killed(words, 3, pages, Moment::Before);

@@ -49,18 +49,19 @@ fn finish(world: &World, words: &str) -> bool {
 #[test]
 fn only_the_batch_in_flight_is_written_again() {
     for words in [RESTORE, COPY, &format!("{COPY} --sync")] {
-        for (number, request) in [(2, BATCH), (1, FLUSH), (3, FLUSH)] {
+        for (number, request) in [(3, BATCH), (1, FLUSH), (3, FLUSH)] {
             let world = cluster("hnsw");
             crash_at(&world, number, request);
             assert!(!finish(&world, words));
-            assert_eq!(batches(&world).len(), 3 + 2, "{words}");
+            // The first request stores one object, to check where gRPC leads.
+            assert_eq!(batches(&world).len(), 1 + 3 + 2, "{words}");
         }
     }
 }
 
 #[test]
 fn a_crash_between_two_attempts_loses_nothing() {
-    let world = cluster("hnsw");
+    let world = cluster("hnsw").over_rest();
     world.run_killed(RESTORE, 3, BATCH, Moment::Before);
     world.store().crash(3);
     let before = batches(&world).len();
@@ -78,7 +79,7 @@ fn a_second_crash_of_a_node_is_noticed_too() {
 
 #[test]
 fn batches_are_sent_at_level_all() {
-    let world = cluster("hnsw");
+    let world = cluster("hnsw").over_rest();
     finish(&world, RESTORE);
     assert_eq!(
         batches(&world),

@@ -111,7 +111,7 @@ fn a_merge_after_a_lost_journal_mends_equal_objects_although_it_is_killed() {
         (11, Moment::After),
     ] {
         let (world, restore) = world();
-        world.run_killed(&restore, 2, BATCH, Moment::After);
+        world.run_killed(&restore, 3, BATCH, Moment::After);
         assert_eq!(world.store().unfindable("Copy").len(), 10);
         std::fs::remove_dir_all(world.state_dir()).unwrap();
         let merge = format!("{restore} --merge --force --resume");
@@ -312,6 +312,7 @@ fn each_replica_is_checked_if_its_address_is_known() {
 #[test]
 fn a_key_that_may_not_search_or_flush_is_told_so() {
     let (world, restore) = world();
+    let world = world.over_rest();
     for (method, path) in [("POST", "/v1/graphql"), ("GET", "/v1/nodes"), FLUSH] {
         let refusal = Fault::Status {
             status: 403,

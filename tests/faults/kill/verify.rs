@@ -83,7 +83,7 @@ fn report(world: &World, kind: &str) -> serde_json::Value {
 fn said(ended: &Ended, cut: Cut, undone: &str, kept: &str, job: &str) {
     let remedy = match cut {
         Cut::Killed(_) => return assert_eq!(ended.signal, Some(9)),
-        Cut::Lost => "start the server or check --url, then resume; ",
+        Cut::Lost => "start the server or check --grpc-url, then resume; ",
         Cut::Stopped => "",
     };
     let error = &ended.stderr[ended.stderr.find("error: ").unwrap()..];

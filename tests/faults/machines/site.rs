@@ -176,6 +176,7 @@ impl Site {
     }
 
     pub fn delete(&self, folder: &str) {
+        self.store.wait_until_idle();
         let _ = std::fs::remove_dir_all(self.store.file(folder));
     }
 

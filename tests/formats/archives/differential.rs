@@ -231,7 +231,7 @@ fn retention_keeps_the_base_of_an_empty_differential_and_deletes_it_after_the_la
 fn a_base_that_an_interrupted_backup_needs_is_kept_and_a_failed_backup_is_no_base() {
     let (world, base) = with_base("");
     change(world.store(), 1);
-    let words = format!("{NIGHT} --state-dir elsewhere");
+    let words = format!("{NIGHT} --state-dir elsewhere --transport rest");
     world.run_killed(
         &words,
         2,

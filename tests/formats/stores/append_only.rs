@@ -191,7 +191,11 @@ fn a_second_host_is_locked_out_and_a_running_restore_keeps_its_archive() {
     running.wait();
     bucket.run(&format!("{BACKUP} --resume")).with(0);
 
-    let is_there = |keys: Vec<String>| keys.iter().any(|key| key.contains(&old));
+    // An archive of the same second has the same name with a number.
+    let is_there = |keys: Vec<String>| {
+        keys.iter()
+            .any(|key| key.contains(&old) && !key.contains(&format!("{old}_")))
+    };
     assert!(is_there(bucket.prune(1)));
     bucket.run(&restore).with(0);
     assert!(!is_there(bucket.prune(1)));

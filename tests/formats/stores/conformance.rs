@@ -247,7 +247,8 @@ fn two_hosts(desk: &Desk) -> Ended {
     desk.world.sandbox.faults().add(stall);
     let (over, ended) = std::sync::mpsc::channel();
     for host in ["one", "two"] {
-        let words = format!("col backup Article -o s3://backups --state-dir {host}");
+        let words =
+            format!("col backup Article -o s3://backups --state-dir {host} --transport rest");
         let (running, over) = (start(desk.command(&words)), over.clone());
         std::thread::spawn(move || over.send(running.wait()));
     }

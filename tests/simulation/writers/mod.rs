@@ -34,6 +34,8 @@ enum Command {
     Skip,
     Switch,
     Repair,
+    CopyNewer,
+    CopySkip,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,12 +47,14 @@ enum Fault {
     RollingRestart,
 }
 
-const COMMANDS: [Command; 5] = [
+const COMMANDS: [Command; 7] = [
     Command::Replace,
     Command::Newer,
     Command::Skip,
     Command::Switch,
     Command::Repair,
+    Command::CopyNewer,
+    Command::CopySkip,
 ];
 const FAULTS: [Fault; 4] = [
     Fault::Cuts,
@@ -290,8 +294,8 @@ impl Scene {
             for (key, &at) in &self.numbers {
                 let wanted = match self.command {
                     Command::Replace => archived(at),
-                    Command::Newer => archived(at).or(before(at)),
-                    Command::Skip => before(at).or(archived(at)),
+                    Command::Newer | Command::CopyNewer => archived(at).or(before(at)),
+                    Command::Skip | Command::CopySkip => before(at).or(archived(at)),
                     _ if name == NEXT => archived(at),
                     _ => before(at),
                 };
@@ -337,7 +341,10 @@ impl Serve for Scene {
                 &request.path,
                 &request.body,
             );
-            let accesses = request.accesses(&reply, self.numbers.keys());
+            // The source of a copy has the same ids.
+            let keys = self.numbers.keys();
+            let accesses =
+                request.accesses(&reply, keys.filter(|_| !request.path.contains("Source")));
             if !accesses.is_empty() {
                 self.hot = Vec::from_iter(accesses.iter().map(|it| it.0.clone()));
             }
@@ -383,7 +390,10 @@ fn run_through(relay: &Relay, scene: &Mutex<Scene>, operator: &World, words: &st
 
 /// Runs the case of this seed. The error has its findings and the output of the program.
 pub fn run(seed: u64) -> Result<(), String> {
-    let (command, fault) = (COMMANDS[seed as usize % 5], FAULTS[seed as usize / 5 % 4]);
+    let (command, fault) = (
+        COMMANDS[seed as usize % COMMANDS.len()],
+        FAULTS[seed as usize / COMMANDS.len() % FAULTS.len()],
+    );
     let has_tenants = (seed + seed / CASES) % 2 == 1;
     let tenants: &[&str] = if has_tenants { &["a", "b"] } else { &[""] };
     let store = Store::cluster(if fault == Fault::RollingRestart { 3 } else { 1 });
@@ -416,7 +426,10 @@ pub fn run(seed: u64) -> Result<(), String> {
         "col restore {} --force --batch-size 12 --name",
         archive.display()
     );
+    let copy = format!("col copy Source {LIVE} --force --batch-size 12 --merge --on-conflict");
     let words = match command {
+        Command::CopyNewer => format!("{copy} newer"),
+        Command::CopySkip => format!("{copy} skip"),
         Command::Replace => format!("{restore} {LIVE} --replace"),
         Command::Newer => format!("{restore} {LIVE} --merge --on-conflict newer"),
         Command::Skip => format!("{restore} {LIVE} --merge --on-conflict skip"),

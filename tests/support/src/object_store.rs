@@ -61,6 +61,8 @@ pub struct ObjectStore {
     plan: Arc<Mutex<Option<Plan>>>,
     served: Arc<Mutex<VecDeque<(Method, String)>>>,
     uploads: Arc<Mutex<Vec<HeaderMap>>>,
+    /// Each request holds it for reading.
+    busy: Arc<tokio::sync::RwLock<()>>,
 }
 
 /// What answers the requests.
@@ -162,12 +164,16 @@ impl ObjectStore {
         let served: Arc<Mutex<VecDeque<(Method, String)>>> = Arc::default();
         let uploads: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
         let (planned, seen, uploaded) = (plan.clone(), served.clone(), uploads.clone());
+        let busy: Arc<tokio::sync::RwLock<()>> = Arc::default();
+        let serving = busy.clone();
         let answer = move |request: Request| {
             if request.method() == Method::PUT {
                 uploaded.lock().unwrap().push(request.headers().clone());
             }
             let (service, plan, seen) = (service.clone(), planned.clone(), seen.clone());
+            let serving = serving.clone();
             async move {
+                let _busy = serving.read().await;
                 let (method, path) = (request.method().clone(), request.uri().path().to_owned());
                 seen.lock()
                     .unwrap()
@@ -191,7 +197,13 @@ impl ObjectStore {
             plan,
             served,
             uploads,
+            busy,
         }
+    }
+
+    /// Waits for the requests of a program that was killed.
+    pub fn wait_until_idle(&self) {
+        drop(self.busy.blocking_write());
     }
 
     /// The environment variables with which a program finds it.

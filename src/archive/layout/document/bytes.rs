@@ -91,7 +91,7 @@ fn recompressed(written: &str, found: Codec) -> Error {
             found.name()
         ),
     )
-    .with_hint("use the original file, or run `elysiactl col verify --reseal` to check the objects and write new checksums")
+    .with_hint("use the original file, or run `elysiactl col verify <ARCHIVE> --reseal` to check the objects and write new checksums")
 }
 
 /// The maximum length of a damaged header.
@@ -226,6 +226,6 @@ fn unsealed() -> Error {
         "the archive has no checksum at its end: it is unfinished, truncated or was edited",
     )
     .with_salvage_hint(
-        "use an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify --reseal`",
+        "use an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run `elysiactl col verify <ARCHIVE> --reseal`",
     )
 }

@@ -120,7 +120,8 @@ pub(super) fn tables_in(at: &Location) -> Result<(Vec<String>, Vec<String>)> {
     if found.tables.is_empty() {
         return Err(refusal(
             "the folder is not an archive: it has no `metadata.json`",
-        ));
+        )
+        .with_hint("if it holds archives, name one of them, or restore from it with --from and --latest <NAME> or --all"));
     }
     if !found.folders.is_empty() {
         let message = format!(

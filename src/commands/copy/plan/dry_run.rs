@@ -52,6 +52,8 @@ pub(in crate::commands::copy) async fn dry_run(
     let (ends, seen) = (&planned.ends, &planned.seen);
     let fate = if request.name == request.collection {
         "created for the copy"
+    } else if request.switch_alias.is_some() {
+        "stay with the source, unless --switch-alias names them"
     } else {
         "stay with the source"
     };

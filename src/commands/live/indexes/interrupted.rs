@@ -93,9 +93,15 @@ async fn put_back_in_tenant(
 }
 
 /// Tells whoever cancels a job that it may leave objects which no search finds.
-pub(crate) fn warn_of_holes(session: &Session, folder: &JobFolder) -> Result<()> {
+pub(crate) fn warn_of_holes(
+    session: &Session,
+    folder: &JobFolder,
+    missing: &[CollectionName],
+) -> Result<()> {
     let state = folder.state()?;
-    let names = Vec::from_iter(state.spec.identity.targets()).join(" ");
+    let mut names = Vec::from_iter(state.spec.identity.targets());
+    names.retain(|name| missing.iter().all(|it| it.as_str() != *name));
+    let names = names.join(" ");
     if let Some(url) = state
         .address
         .as_ref()

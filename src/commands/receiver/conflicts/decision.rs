@@ -84,7 +84,7 @@ pub(super) struct Resolver {
     /// What the comparison of `--replace` has read. An object with another version is kept, whatever its time.
     compared: Option<Versions>,
     /// The objects that the job has seen in the target; `None` if it overwrites whatever applications do.
-    seen: Option<Versions>,
+    seen: Option<Arc<Versions>>,
     is_contended: AtomicBool,
 }
 
@@ -132,6 +132,7 @@ impl Resolver {
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
         let seen = || Versions::open(&super::seen_path(&target.folder, target.indexing.member)?);
+        let seen = spares.then(seen).transpose()?.map(Arc::new);
         let compared = super::compared_path(&target.folder, target.indexing.member)?;
         Ok(Resolver {
             compared: compared
@@ -141,11 +142,11 @@ impl Resolver {
             ages: ages.transpose()?,
             rules,
             scope,
-            existing,
+            existing: existing.noting_in(seen.clone()),
             began: notes::began(&target.folder.state()?)?,
             updated_until,
             failed_since: rules.retried_since.filter(|_| target.has_replicas()),
-            seen: spares.then(seen).transpose()?,
+            seen,
             is_contended: AtomicBool::new(false),
         })
     }
@@ -162,11 +163,10 @@ impl Resolver {
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
         let mut decided = BTreeMap::new();
-        // Only the first pass, an earlier run or the comparison of `--replace` can have seen them.
+        // The first pass, an earlier attempt or the comparison of `--replace` may have seen them.
         let were_seen = self.scope == Scope::Existing;
         if let Some(seen) = &self.seen
             && !absent.is_empty()
-            && (were_seen || is_repeated || self.updated_until.is_some())
         {
             let mut seen = seen.around(&absent);
             for key in &absent {
@@ -180,7 +180,7 @@ impl Resolver {
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
         let mut doubted = Vec::new();
         let since = self.failed_since.or(is_repeated.then_some(self.began));
-        for ((key, theirs), history) in stored.iter().zip(self.note_existing(&stored)?) {
+        for ((key, theirs), history) in stored.iter().zip(self.histories(&stored)?) {
             let ours = &ours[key];
             let decision = self.decide(key, ours, theirs, history, is_repeated)?;
             let is_renewed = decision == Decision::Leave
@@ -216,11 +216,8 @@ impl Resolver {
         })
     }
 
-    /// Records that these objects exist. Returns what the job's files know about each.
-    fn note_existing(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<History>> {
-        if let Some(seen) = &self.seen {
-            seen.add(stored.keys().map(|key| (key.clone(), Version::Uncertain)))?;
-        }
+    /// What the job's files know about each of these objects.
+    fn histories(&self, stored: &BTreeMap<Key, Content>) -> Result<Vec<History>> {
         let originals = match &self.ages {
             Some(ages) => ages.of(&Vec::from_iter(stored))?,
             None => vec![None; stored.len()],
@@ -319,7 +316,7 @@ impl Decisions {
         let (now, mut changed) = (resolver.existing.update_times(keys).await?, keys.to_vec());
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
         let stored = resolver.existing.stored(&changed).await?;
-        let (histories, mut state) = (resolver.note_existing(&stored)?, self.state.lock());
+        let (histories, mut state) = (resolver.histories(&stored)?, self.state.lock());
         let mut spared = Vec::new();
         for ((key, theirs), history) in stored.iter().zip(histories) {
             let is_sent = self.is_repeated || state.sent.contains(key);

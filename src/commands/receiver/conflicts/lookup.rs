@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{Fields, Handle};
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::receiver::Target;
@@ -31,6 +32,8 @@ pub(in crate::commands) struct ExistingObjects {
     ours: ContentHasher,
     /// The contents of existing objects.
     theirs: ContentHasher,
+    /// Gets each wanted key that a reply shows, also if a later request of the same look fails.
+    seen: Option<Arc<Versions>>,
 }
 
 /// An object to write, and the existing one with its key.
@@ -62,6 +65,7 @@ impl ExistingObjects {
                 ..ours.clone()
             },
             ours,
+            seen: None,
         })
     }
 
@@ -84,7 +88,24 @@ impl ExistingObjects {
             live,
             inactive,
             mender,
+            seen: None,
         })
+    }
+
+    pub(super) fn noting_in(self, seen: Option<Arc<Versions>>) -> Self {
+        ExistingObjects { seen, ..self }
+    }
+
+    fn note(&self, wanted: &[Key], page: Page) -> Result<Page> {
+        if let Some(seen) = &self.seen {
+            let shown = page
+                .keys
+                .iter()
+                .chain(page.unreadable.iter().map(|it| &it.key));
+            let shown = shown.filter(|key| wanted.binary_search(key).is_ok());
+            seen.add(shown.map(|key| (key.clone(), Version::Uncertain)))?;
+        }
+        Ok(page)
     }
 
     /// The objects of a page that the target has without some of their references.
@@ -153,12 +174,12 @@ impl ExistingObjects {
                 .live
                 .source(Fields::Keys, [of_tenant[0].tenant.clone()]);
             let most = (of_tenant.len() * MAX_DENSITY).max(PAGE.objects as usize);
-            let pages = match pages_of(&ids, of_tenant, most).await? {
+            let pages = match self.pages_of(&ids, of_tenant, most).await? {
                 Some(mut pages) => {
                     pages.extend(self.unlisted(&ids, of_tenant, &pages).await?);
                     pages
                 }
-                None => vec![ids.these(of_tenant).await?],
+                None => vec![self.note(of_tenant, ids.these(of_tenant).await?)?],
             };
             for page in pages {
                 times.extend(page.times()?.into_iter().map(|(key, it)| (key, it.updated)));
@@ -176,8 +197,8 @@ impl ExistingObjects {
         let objects = self.live.source(self.fields, [first.tenant.clone()]);
         let most = keys.len() * MAX_DENSITY + 100;
         let ids = self.live.source(Fields::Keys, [first.tenant.clone()]);
-        let Some(listed) = pages_of(&ids, keys, most).await? else {
-            return Ok(vec![objects.these(keys).await?]);
+        let Some(listed) = self.pages_of(&ids, keys, most).await? else {
+            return Ok(vec![self.note(keys, objects.these(keys).await?)?]);
         };
         let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();
         let both: Vec<Key> = keys
@@ -188,7 +209,8 @@ impl ExistingObjects {
         let mut pages = match both.len() {
             0 => Vec::new(),
             // A range is one request; single objects may be one request each.
-            count if there.len() <= 2 * count => pages_of(&objects, keys, usize::MAX)
+            count if there.len() <= 2 * count => self
+                .pages_of(&objects, keys, usize::MAX)
                 .await?
                 .unwrap_or_default(),
             _ => vec![objects.these(&both).await?],
@@ -213,40 +235,42 @@ impl ExistingObjects {
         if others.is_empty() {
             return Ok(None);
         }
-        Box::pin(source.these(&others)).await.map(Some)
+        let page = Box::pin(source.these(&others)).await?;
+        self.note(keys, page).map(Some)
     }
-}
 
-/// All objects between the first and the last key; `None` if there are more than `most`.
-async fn pages_of(
-    source: &CollectionSource,
-    keys: &[Key],
-    most: usize,
-) -> Result<Option<Vec<Page>>> {
-    let before = |key: &Key| {
-        let id = key.id.to_u128().checked_sub(1)?;
-        Some(Key {
-            tenant: key.tenant.clone(),
-            id: ObjectId::from_u128(id),
-        })
-    };
-    let mut lane = Lane::alone(Bounds::Keys {
-        after: keys.first().and_then(before),
-        until: keys.last().cloned(),
-    });
-    let (mut pages, mut count) = (Vec::new(), 0);
-    loop {
-        let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
-        count += page.keys.len();
-        let is_last = page.is_last;
-        if let Cursor::After(_) = &page.end {
-            lane.cursor = page.end.clone();
-        }
-        pages.push(page);
-        match (is_last, count > most) {
-            (_, true) => return Ok(None),
-            (true, _) => return Ok(Some(pages)),
-            _ => {}
+    /// All objects between the first and the last key; `None` if there are more than `most`.
+    async fn pages_of(
+        &self,
+        source: &CollectionSource,
+        keys: &[Key],
+        most: usize,
+    ) -> Result<Option<Vec<Page>>> {
+        let before = |key: &Key| {
+            let id = key.id.to_u128().checked_sub(1)?;
+            Some(Key {
+                tenant: key.tenant.clone(),
+                id: ObjectId::from_u128(id),
+            })
+        };
+        let mut lane = Lane::alone(Bounds::Keys {
+            after: keys.first().and_then(before),
+            until: keys.last().cloned(),
+        });
+        let (mut pages, mut count) = (Vec::new(), 0);
+        loop {
+            let page = self.note(keys, source.fetch(&lane, &lane.cursor, PAGE).await?)?;
+            count += page.keys.len();
+            let is_last = page.is_last;
+            if let Cursor::After(_) = &page.end {
+                lane.cursor = page.end.clone();
+            }
+            pages.push(page);
+            match (is_last, count > most) {
+                (_, true) => return Ok(None),
+                (true, _) => return Ok(Some(pages)),
+                _ => {}
+            }
         }
     }
 }

@@ -33,8 +33,10 @@ pub(in crate::commands) struct OverwriteSink {
     owed: OwedReferences,
 }
 
-/// The sinks of a target that the first pass and a plain second pass would use.
+/// The sinks of a target that do not look at existing objects.
 pub(in crate::commands) struct PlainSinks {
+    /// Like `objects`, but it does not leave references out.
+    pub whole: CollectionSink,
     pub objects: CollectionSink,
     pub references: ReferenceSink,
 }
@@ -50,7 +52,7 @@ impl Target<'_> {
         updated_until: Option<i64>,
     ) -> Result<OverwriteSink> {
         let renaming = Renaming::new(made, renames.clone())?;
-        let sink = self.sink(made)?.with_references(renaming.clone());
+        let sink = plain.whole.with_references(renaming.clone());
         let whole = self.resolving_in(Scope::Existing, sink, existing, updated_until)?;
         let references = made.reference_names()?;
         Ok(OverwriteSink {
@@ -58,6 +60,7 @@ impl Target<'_> {
                 sink: plain.objects,
                 resolver: whole.resolver.clone(),
                 stored: None,
+                on_left: None,
             },
             whole,
             references: plain.references,

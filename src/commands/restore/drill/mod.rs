@@ -173,7 +173,7 @@ impl DrillOperation<'_> {
             let name = &planned.archive.header().collection;
             if !is_allowed && is_own_cluster(session, planned).await? {
                 let message = format!(
-                    "the archive of `{name}` comes from the cluster at {}, and a drill needs the memory of the collection a second time",
+                    "the archive of `{name}` comes from the cluster at {}, and a drill there would hold a second copy of the collection in the server's memory",
                     client.address()
                 );
                 return Err(Error::new(Kind::Usage, message)

@@ -1,11 +1,11 @@
 //! Refuses objects that do not match the definition.
 
 use crate::archive::Archive;
-use crate::commands::receiver::HINT_FOR_TYPES;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{Error, Kind, Result};
 use crate::model::Definition;
+use crate::pipe::HINT_FOR_TYPES;
 
 /// The name of a vector, as text.
 pub(super) fn vector_words(name: &str) -> String {

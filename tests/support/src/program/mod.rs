@@ -85,24 +85,24 @@ impl World {
         let sandbox = runtime
             .block_on(Sandbox::start_with(settings, store))
             .unwrap();
+        // A trigger or a fault that names a REST request also matches the gRPC call that does the same.
+        sandbox.name_calls_as_routes();
         let triggers = Triggers::default();
         let listener = triggers.clone();
         sandbox.on_request(move |request| listener.on_request(request));
         World {
             sandbox,
             triggers,
-            transport: Some("rest"),
+            transport: None,
             folder: crate::memory_folder(),
             _runtime: runtime,
         }
     }
 
-    /// Lets the program use gRPC, as it does for users. A trigger or a fault that names a REST request then also matches
-    /// the call that does the same.
-    pub fn over_grpc(self) -> World {
-        self.sandbox.name_calls_as_routes();
+    /// Limits the program to REST. By default it uses gRPC, as it does for users.
+    pub fn over_rest(self) -> World {
         World {
-            transport: None,
+            transport: Some("rest"),
             ..self
         }
     }

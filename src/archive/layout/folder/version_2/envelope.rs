@@ -124,7 +124,7 @@ impl Envelope {
     pub(in crate::archive) fn whole(self) -> Result<Self> {
         match &self.flaw {
             Some(flaw) => Err(damaged(flaw).with_salvage_hint(
-                "use an undamaged copy, or save what is intact with `elysiactl col verify --salvage <DEST>`",
+                "use an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`",
             )),
             None => Ok(self),
         }

@@ -1,0 +1,352 @@
+//! Turns the files that a user has named into one request for each collection. A job is identified by its archives and its
+//! targets, so their headers are read here, once. The requests carry the open archives to the job.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::RestoreOperation;
+use super::damage::remedy_for_unreadable;
+use crate::archive::{Archive, Reading};
+use crate::commands::inventory::{ChosenArchives, warn_of_losses_before};
+use crate::commands::request::{LeftOut, RestoreOptions};
+use crate::commands::session::server::Server;
+use crate::commands::session::{Session, apart};
+use crate::error::{Error, Kind, Result};
+use crate::event::Event;
+use crate::model::{CollectionName, Definition, Renames};
+use crate::storage::hurried;
+use crate::weaviate::with_names;
+
+/// What the user wants for all archives of one command.
+pub(crate) struct Wishes<'a> {
+    /// Everything but the archive, the new name, the schema and the alias.
+    pub options: RestoreOptions,
+    /// New names, each with the old one if that was given.
+    pub names: Vec<(Option<String>, String)>,
+    pub name_suffix: Option<&'a str>,
+    /// `ALIAS` or `ALIAS=COLLECTION`.
+    pub switch_aliases: &'a [String],
+    /// Refuses an existing collection that must not be changed.
+    pub check_target: &'a (dyn Fn(&CollectionName) -> Result<()> + Sync),
+}
+
+/// A request for each collection, and the files that the others can do without.
+#[derive(Default)]
+pub(crate) struct OpenedArchives {
+    pub requests: Vec<RestoreOptions>,
+    pub left_out: Vec<LeftOut>,
+}
+
+/// The name of an archived collection, and what is asked for.
+type Opened = Result<(CollectionName, RestoreOptions)>;
+
+impl Wishes<'_> {
+    pub fn open(&self, session: &Session, chosen: &ChosenArchives) -> Result<OpenedArchives> {
+        let (mut all, mut archived, mut files) =
+            (OpenedArchives::default(), Vec::new(), Vec::new());
+        for path in &chosen.paths {
+            files.extend(Archive::all_at(path, &hurried())?);
+        }
+        self.check_one_name(&files)?;
+        let open = |file: &PathBuf| {
+            let (found, file) = (self.collections_in(session, file), file.clone());
+            found.into_iter().map(move |found| (file.clone(), found))
+        };
+        let opened = Vec::from_iter(files.iter().flat_map(open));
+        let count = opened.len();
+        for (file, found) in opened {
+            match found {
+                Ok((name, mut request)) => {
+                    let moved = chosen.moved_aliases.get(&request.archive);
+                    request.moved_aliases = moved.cloned().unwrap_or_default();
+                    archived.push(name);
+                    all.requests.push(request);
+                }
+                Err(error) => all
+                    .left_out
+                    .push(self.leave_out(session, &file, error, count)?),
+            }
+        }
+        if all.left_out.is_empty() {
+            self.check_old_names(&archived)?;
+            assign_aliases(self.switch_aliases, &archived, &mut all.requests)?;
+            rename_in_schemas(&archived, &mut all.requests)?;
+        }
+        Ok(all)
+    }
+
+    /// Fails unless the others among `count` collections can be restored without this one.
+    fn leave_out(
+        &self,
+        session: &Session,
+        file: &Path,
+        error: Error,
+        count: usize,
+    ) -> Result<LeftOut> {
+        if error.kind() == Kind::Difference
+            && let Some(hint) = remedy_for_unreadable(session, file)
+        {
+            return Err(Error::new(error.kind(), error.message())
+                .with_kept("nothing was written")
+                .with_hint(hint));
+        }
+        // Collections go back together or not at all.
+        if count == 1 || self.options.replace || !self.switch_aliases.is_empty() {
+            return Err(error);
+        }
+        // Without its name, references to its collection would keep the old name and lead to the original.
+        if self.name_suffix.is_some() || !self.names.is_empty() {
+            return Err(
+                error.with_kept("nothing was written, because collections are renamed together")
+            );
+        }
+        if error.kind() == Kind::Interrupted {
+            return Err(error);
+        }
+        Ok(LeftOut::of(&file.display().to_string(), &error))
+    }
+
+    /// One entry for a file, or one for each collection of a document with several.
+    fn collections_in(&self, session: &Session, file: &Path) -> Vec<Opened> {
+        let request = RestoreOptions {
+            archive: file.to_owned(),
+            ..self.options.clone()
+        };
+        let whole = self.open_one(session, request.clone());
+        let is_incompatible = whole
+            .as_ref()
+            .is_err_and(|it| it.kind() == Kind::Incompatible);
+        if self.has_one_name() || !is_incompatible {
+            return vec![whole];
+        }
+        let all = match Archive::collections_at(file, &session.context().policy, &request.told()) {
+            Ok(all) if !all.is_empty() => all,
+            _ => return vec![whole],
+        };
+        let one = |name: &CollectionName| {
+            let mut request = request.clone();
+            request.reading.collections = vec![name.clone()];
+            request.columns.siblings = all.iter().filter(|it| *it != name).cloned().collect();
+            self.open_one(session, request)
+                .map_err(|error| error.within(format_args!("collection `{name}`")))
+        };
+        all.iter().map(one).collect()
+    }
+
+    fn open_one(&self, session: &Session, mut request: RestoreOptions) -> Opened {
+        let definitions = request.reading.definitions.clone();
+        let archive =
+            Archive::open_with(&request.archive, &session.context().policy, &request.told())?;
+        let archived = archive.header().collection.clone();
+        let schema =
+            (!definitions.is_empty()).then(|| Definition::choose(definitions, Some(&archived)));
+        let has_definition = archive
+            .foreign()
+            .is_none_or(|foreign| !foreign.lacks_definition);
+        if request.merge && schema.is_some() && has_definition {
+            return Err(Error::new(
+                Kind::Usage,
+                "--schema cannot be used with --merge: the archive has a definition of its own",
+            ));
+        }
+        let foreign = Reading {
+            tenant_for_all: None,
+            coerce_dates: false,
+            ..request.reading.clone()
+        };
+        if archive.is_ours() && !(foreign.is_plain() && request.columns.is_plain()) {
+            return Err(Error::new(
+                Kind::Usage,
+                format!(
+                    "`{}` is an archive of elysiactl, which needs none of the options for files of other programs",
+                    request.archive.display()
+                ),
+            ).with_hint(r#"to rename or drop a property, pass --schema-patch with a patch such as {"properties":{"old":{"name":"new"},"other":null}}"#));
+        }
+        request.name = self.new_name(&archived)?;
+        if request.merge || request.replace {
+            (self.check_target)(request.name.as_ref().unwrap_or(&archived))?;
+        }
+        request.reshape.schema = schema.transpose()?;
+        request.opened = Some(archive);
+        Ok((archived, request))
+    }
+
+    /// True for `--name NEW`.
+    fn has_one_name(&self) -> bool {
+        self.names.iter().any(|(old, _)| old.is_none())
+    }
+
+    fn new_name(&self, archived: &CollectionName) -> Result<Option<CollectionName>> {
+        if let Some(suffix) = self.name_suffix {
+            return CollectionName::parse(&format!("{archived}{suffix}")).map(Some);
+        }
+        let mut names = self.names.iter();
+        let new = names.find(|(old, _)| old.as_deref().is_none_or(|old| is_name(old, archived)));
+        new.map(|(_, new)| CollectionName::parse(new)).transpose()
+    }
+
+    /// Refuses `--name NEW` for an export of the server with several collections.
+    fn check_one_name(&self, files: &[PathBuf]) -> Result<()> {
+        match files {
+            [first, _, ..] if self.has_one_name() => Err(Error::new(
+                Kind::Usage,
+                "one new name cannot be given to several collections",
+            )
+            .with_hint(format!(
+                "name one collection of the export, such as `{}`",
+                first.display()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses `--name OLD=NEW` without an archive of `OLD`: the collection that is meant would keep its name.
+    fn check_old_names(&self, archived: &[CollectionName]) -> Result<()> {
+        let mut old = self.names.iter().filter_map(|(old, _)| old.as_deref());
+        let Some(old) = old.find(|old| !archived.iter().any(|name| is_name(old, name))) else {
+            return Ok(());
+        };
+        let names: Vec<String> = archived.iter().map(|name| format!("`{name}`")).collect();
+        let message = format!("--name: no archive has collection `{old}`");
+        Err(Error::new(Kind::Usage, message)
+            .with_kept("nothing was written")
+            .with_hint(format!("the archives have {}", names.join(", "))))
+    }
+}
+
+impl OpenedArchives {
+    /// Leaves out the collections that refer to one whose archive cannot be read.
+    pub async fn leave_out_dependents(&mut self, session: &Session, server: &Server) -> Result<()> {
+        if self.left_out.is_empty() || self.requests.is_empty() {
+            return Ok(());
+        }
+        let operation = RestoreOperation::open(session, server, self.requests.clone())?;
+        let mut places = BTreeSet::new();
+        for (place, error) in operation.without_targets().await? {
+            let file = self.requests[place].archive.display().to_string();
+            self.left_out.push(LeftOut::of(&file, &error));
+            places.insert(place);
+        }
+        self.remove(&places);
+        Ok(())
+    }
+
+    /// When only some tenants are restored: drops the collections without tenants, unless the user has `named` them.
+    pub async fn spare_untouched(
+        &mut self,
+        session: &Session,
+        server: &Server,
+        named: &[String],
+    ) -> Result<()> {
+        if self.requests.len() < 2 || self.requests.iter().all(|it| it.tenants.is_empty()) {
+            return Ok(());
+        }
+        let operation = RestoreOperation::open(session, server, self.requests.clone())?;
+        let mut places = BTreeSet::new();
+        for place in operation.untouched_by_tenants().await? {
+            let archived = archived_name(&self.requests[place]);
+            if let Some(name) = archived.filter(|it| !named.iter().any(|word| is_name(word, it))) {
+                let note = format!("`{name}` has no tenants, and stays as it is");
+                session.reporter.event(&Event::Note(&note));
+                places.insert(place);
+            }
+        }
+        self.remove(&places);
+        Ok(())
+    }
+
+    fn remove(&mut self, places: &BTreeSet<usize>) {
+        let mut place = 0..;
+        self.requests
+            .retain(|_| place.next().is_none_or(|place| !places.contains(&place)));
+    }
+
+    /// Has the driver ask about the chosen archives that have no objects and come after a loss.
+    pub fn mark_emptied(&mut self, chosen: &ChosenArchives) {
+        for request in &mut self.requests {
+            let name = archived_name(request).map(CollectionName::as_str);
+            let mut losses = chosen.emptied.iter();
+            request.emptied = losses
+                .find(|it| name == Some(&it.later.collection))
+                .cloned();
+        }
+    }
+
+    /// Warns about the archives that come after a loss, if the user has named them one by one.
+    pub async fn warn_of_losses(&self, session: &Session) -> Result<()> {
+        let is_ours = |it: &&RestoreOptions| it.opened.as_ref().is_some_and(Archive::is_ours);
+        let ours = self.requests.iter().filter(is_ours);
+        let (paths, session) = (
+            Vec::from_iter(ours.map(|it| it.archive.clone())),
+            session.clone(),
+        );
+        apart(move || {
+            warn_of_losses_before(&session, &paths);
+            Ok(())
+        })
+        .await
+    }
+}
+
+fn archived_name(request: &RestoreOptions) -> Option<&CollectionName> {
+    request.opened.as_ref().map(|it| &it.header().collection)
+}
+
+/// Gives each alias to its collection, which is named by its archived name or its new one.
+fn assign_aliases(
+    typed: &[String],
+    archived: &[CollectionName],
+    requests: &mut [RestoreOptions],
+) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    for word in typed {
+        let (alias, named) = word
+            .split_once('=')
+            .map_or((word.as_str(), None), |it| (it.0, Some(it.1)));
+        let mut pairs = archived.iter().zip(&mut *requests);
+        let found = pairs.find(|(old, request)| match named {
+            Some(named) => request
+                .name
+                .iter()
+                .chain([*old])
+                .any(|it| is_name(named, it)),
+            None => archived.len() == 1,
+        });
+        match found {
+            Some((_, request))
+                if request.switch_alias.is_none() && seen.insert(CollectionName::parse(alias)?) =>
+            {
+                request.switch_alias = Some(alias.to_owned())
+            }
+            _ => {
+                let message = format!("--switch-alias: `{word}` has no collection of its own");
+                return Err(Error::new(Kind::Usage, message)
+                    .with_kept("nothing was changed")
+                    .with_hint("write ALIAS=COLLECTION, with one alias for each collection"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Lets the definitions of `--schema` refer to the new names of the group.
+fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions]) -> Result<()> {
+    if requests.len() == 1 || requests.iter().all(|it| it.reshape.schema.is_none()) {
+        return Ok(());
+    }
+    let pairs = archived.iter().zip(&*requests);
+    let renames = Renames::of(pairs.filter_map(|(old, it)| Some((old.clone(), it.name.clone()?))))?;
+    for schema in requests
+        .iter_mut()
+        .filter_map(|it| it.reshape.schema.as_mut())
+    {
+        *schema = with_names(schema, &renames)?;
+    }
+    Ok(())
+}
+
+/// The server capitalises the first letter of a name.
+fn is_name(typed: &str, name: &CollectionName) -> bool {
+    CollectionName::parse(typed).is_ok_and(|typed| typed == *name)
+}
