@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Replaces, merges, switches and repairs on real servers while an application writes, and checks that its writes survive.
+"""Replaces, merges, copies, switches and repairs on real servers while an application writes, and checks that its writes survive.
 
 Only two kinds of lost writes are excused: one between the job's last read of the object and the end of the next request, and
 the deletion of an object that the job has never seen. The program uses REST, so that the relay can read its requests.
@@ -29,6 +29,8 @@ COMMANDS = {
     "skip": "col restore {archive} --name {live} --merge --on-conflict skip --force",
     "switch": "col restore {archive} --name {live}Next --switch-alias {live}Alias --force",
     "repair": "col check {live} --repair --force",
+    "copy-newer": "col copy {live}Source {live} --merge --on-conflict newer --force",
+    "copy-skip": "col copy {live}Source {live} --merge --on-conflict skip --force",
 }
 FAULTS = ["cuts", "kills", "cancel", "restart"]
 LIVE, ARCHIVED = 1_000, 10_000
@@ -83,6 +85,8 @@ class Case:
             for name in (source, self.live):
                 must(port, "DELETE", f"objects/{name}/{key_of('', 0)}?consistency_level=ALL")
         must(port, "POST", "aliases", {"alias": f"{self.live}Alias", "class": self.live})
+        if self.command.startswith("copy"):
+            return None
         backup = [self.args.program, "col", "backup", source, "-q", "-o", self.folder / "out", "--transport", "rest"]
         archive = subprocess.check_output(backup, env=self.environment(f"http://127.0.0.1:{port}"), text=True)
         must(port, "DELETE", f"schema/{source}")
@@ -162,7 +166,7 @@ class Case:
         """Objects that the application has not written are as archived or as before, and an existing one has references."""
         before = {it["id"]: fields_of(it) for it in self.versions(name, LIVE, lambda at: at % 5 or self.command == "repair")}
         archived = {it["id"]: fields_of(it) for it in self.versions(name, ARCHIVED, lambda at: at % 7 and self.command != "repair")}
-        wanted = {"replace": archived, "newer": before | archived, "skip": archived | before}.get(self.command, before)
+        wanted = {"replace": archived, "newer": before | archived, "skip": archived | before}.get(self.command.removeprefix("copy-"), before)
         if name != self.live:
             wanted = archived
         for tenant, at in itertools.product(self.tenants, self.numbers):

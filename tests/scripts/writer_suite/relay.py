@@ -89,7 +89,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if self.command == "PUT" and self.path.startswith("/v1/aliases"):
                 relay.switched.append((start, time.monotonic()))
             span, limit = None if writes else span_of(self.path, status, ids), re.search(r"limit=(\d+)", self.path)
-            relay.record.append(Exchange(start, time.monotonic(), writes, ids, span, int(limit[1]) if limit else 0))
+            # The source of a copy has the same ids.
+            if "Source" not in self.path:
+                relay.record.append(Exchange(start, time.monotonic(), writes, ids, span, int(limit[1]) if limit else 0))
         return status, reply
 
     do_GET = do_HEAD = do_POST = do_PUT = do_PATCH = do_DELETE = serve
