@@ -19,6 +19,7 @@ mod formats;
 mod measure;
 mod nights;
 mod ours;
+mod own_backup;
 mod partitions;
 mod program;
 mod reads;

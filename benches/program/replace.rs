@@ -51,13 +51,20 @@ impl Run {
             let mut replace =
                 self.command_in(folder.path(), &self.server, "col restore --replace --force")?;
             replace.arg(&archive);
-            // The table compares rates: a fifth of the time is five times the rate.
+            // The table compares rates: a tenth of the time is ten times the rate.
             table.add(
                 "col restore --replace, 1 % spoilt",
                 RESTORE,
-                5.0,
+                10.0,
                 measure::watched(replace, data.objects)?,
             );
+        }
+        if let Some(own) = self
+            .server
+            .restore_own_backup(COLLECTION, data.objects)
+            .await?
+        {
+            table.add("the restore of the server's own backup", RESTORE, 0.0, own);
         }
         self.server.drop_collection(COLLECTION).await
     }
