@@ -21,10 +21,8 @@ use crate::format::{Conversion, Shape};
 use crate::model::{Definition, Key, Renames, Tenant, Times};
 use crate::pipe::{Page, Selection, TenantMove};
 use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, with_names};
+use crate::weaviate::{Client, CollectionSource, SKEW, with_names};
 
-/// The clocks of the nodes of one server may differ by this, in milliseconds.
-pub(super) const SKEW: i64 = 60_000;
 /// The most differences that are handled together.
 pub(super) const GROUP: usize = 500;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::copy::changes::{Comparison, SKEW, written_shape};
+use crate::commands::copy::changes::{Comparison, written_shape};
 use crate::commands::copy::expiry::Expiry;
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
 use crate::commands::copy::request::{
@@ -31,7 +31,7 @@ use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
-    Client, CollectionSink, ReferenceSink, Requirements, TenantState, TenantStatus,
+    Client, CollectionSink, ReferenceSink, Requirements, SKEW, TenantState, TenantStatus,
     dropped_vectors, version_numbers, with_names, with_properties,
 };
 

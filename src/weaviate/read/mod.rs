@@ -5,4 +5,4 @@ pub(super) mod page;
 pub(super) mod read_ahead;
 pub(super) mod search_page;
 pub(super) mod source;
-mod times;
+pub(super) mod times;

@@ -13,6 +13,9 @@ use crate::weaviate::read::search_page::Parts;
 /// The server loads the whole objects of a page, and their size is not known here.
 const PAGE: u32 = 960;
 
+/// The clocks of the nodes of one server may differ by this, in milliseconds.
+pub(crate) const SKEW: i64 = 60_000;
+
 impl Client {
     /// True if an object of an active tenant was stored after this time of our own clock, in Unix milliseconds.
     pub(crate) async fn is_written_since(
@@ -21,16 +24,28 @@ impl Client {
         tenant: &Tenant,
         since: i64,
     ) -> Result<bool> {
-        match self.newest_update(name, tenant).await? {
-            Some(newest) => self.is_later(newest, since).await,
-            None => Ok(false),
+        let mut until = i64::MAX;
+        loop {
+            let Some(newest) = self.newest_update(name, tenant, until).await? else {
+                return Ok(false);
+            };
+            if !self.is_later(newest, since).await? {
+                return Ok(false);
+            }
+            // A time that no node has reached yet was left by a wrong clock. It would count as a new write every night.
+            match self.server_time().await?.map(|it| it + 1_000 + SKEW) {
+                Some(latest) if newest > latest => until = latest,
+                _ => return Ok(true),
+            }
         }
     }
 
+    /// The last update time that is not after `until`.
     async fn newest_update(
         &self,
         collection: &CollectionName,
         tenant: &Tenant,
+        until: i64,
     ) -> Result<Option<i64>> {
         let fitting = (16 << 20) / self.usual_object().max(1);
         let (mut newest, limit) = (None, fitting.clamp(1, PAGE as usize) as u32);
@@ -44,11 +59,17 @@ impl Client {
             let page = match self.grpc() {
                 Some(grpc) => self.find(grpc, &request, Parts::Keys).await.map(|page| {
                     let times = (0..page.len()).map(|at| page.times(at).updated);
-                    (page.keys().last().map(|key| key.id), times.max())
+                    (
+                        page.keys().last().map(|key| key.id),
+                        times.filter(|it| *it <= until).max(),
+                    )
                 }),
                 None => self.list_page(&request, false).await.map(|page| {
                     let times = (0..page.len()).map(|at| page.times(at).updated);
-                    (page.keys().last().map(|key| key.id), times.max())
+                    (
+                        page.keys().last().map(|key| key.id),
+                        times.filter(|it| *it <= until).max(),
+                    )
                 }),
             };
             match page {

@@ -157,6 +157,21 @@ fn an_activated_tenant_that_is_written_to_stays_active() {
 }
 
 #[test]
+fn a_time_in_the_future_keeps_no_tenant_active_and_hides_no_write() {
+    let world = world_with(&["e"], false);
+    let objects = world.store().dump(NAME);
+    stamp(world.store(), &objects[49], 3_600_000);
+    world.run(NIGHT).with(0);
+    assert_eq!(world.store().tenants(NAME)["e"], Activity::Cold);
+
+    let activation = ("PUT", "/v1/schema/Article/tenants");
+    world.run_killed(NIGHT, 1, activation, Moment::After);
+    stamp(world.store(), &objects[48], 30_000);
+    world.run(NIGHT).with(0);
+    assert_eq!(world.store().tenants(NAME)["e"], Activity::Hot);
+}
+
+#[test]
 fn an_insertion_behind_the_last_listing_keeps_a_tenant_active() {
     let world = world_with(&["e"], false);
     at(

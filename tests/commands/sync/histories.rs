@@ -1,10 +1,10 @@
 //! Seeded histories of a source, with syncs that are killed at random. Every sync that ends leaves an equal standby.
 
-use elysiactl::sandbox::Activity;
+use elysiactl::sandbox::{Activity, Dumped};
 use serde_json::json;
 use support::program::Moment;
 
-use crate::sync::sites::{Sites, add_property, create, delete, drop_collection, update};
+use crate::sync::sites::{PASSED, Sites, add_property, create, delete, drop_collection, update};
 
 const FLAGS: &str = "--activate-tenants --max-deletes 100% --batch-size 7";
 const TENANTS: [&str; 4] = ["a", "b", "c", "d"];
@@ -15,9 +15,29 @@ struct History {
     tenants: &'static [&'static str],
     /// The number of changes so far, which makes each one differ from all others.
     changes: u64,
+    /// How far the clocks of the servers are ahead, in milliseconds.
+    ahead: i64,
 }
 
 impl History {
+    /// An update time that the source's clock is about to reach looks like a write during the sync, so none is that near.
+    fn pass_time(&mut self) {
+        let store = self.sites.source.store();
+        let updated = |it: &Dumped| store.object("Article", &it.tenant, it.id).unwrap().updated;
+        let times = Vec::from_iter(store.dump("Article").iter().map(updated));
+        loop {
+            self.sites.pass_time();
+            self.ahead += PASSED;
+            let now = jiff::Timestamp::now().as_millisecond() + self.ahead;
+            if !times
+                .iter()
+                .any(|it| (now - 2_000..now + 2 * PASSED).contains(it))
+            {
+                return;
+            }
+        }
+    }
+
     fn change_source(&mut self) {
         self.changes += 1;
         let (world, number) = (&self.sites.source, self.changes);
@@ -67,11 +87,12 @@ impl History {
             random: fastrand::Rng::with_seed(seed),
             tenants,
             changes: 0,
+            ahead: 2 * PASSED,
         };
         for round in 0..8 {
             (0..3).for_each(|_| history.change_source());
+            history.pass_time();
             let (sites, random) = (&history.sites, &mut history.random);
-            sites.pass_time();
             let moment = format!("seed {seed}, round {round}");
             if random.u8(..3) == 0 {
                 // The source stays as the user has left it only if no tenant is activated there.

@@ -7,6 +7,9 @@ use serde_json::{Value, json};
 use support::post;
 use support::program::{Ended, World};
 
+/// The milliseconds of [`Sites::pass_time`].
+pub const PASSED: i64 = 120_000;
+
 /// The program runs in the folder of `standby`, so that its requests to that server can be counted and interrupted.
 pub struct Sites {
     pub source: World,
@@ -39,7 +42,9 @@ impl Sites {
 
     pub fn pass_time(&self) {
         for world in [&self.source, &self.standby] {
-            world.store().advance_clock(Duration::from_mins(2));
+            world
+                .store()
+                .advance_clock(Duration::from_millis(PASSED as u64));
         }
     }
 

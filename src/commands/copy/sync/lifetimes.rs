@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::commands::copy::changes::{Comparison, SKEW};
+use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::expiry::Expiry;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::listing::versions::Version;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::Selection;
+use crate::weaviate::SKEW;
 
 impl Standby<'_> {
     /// The test for what may have expired by now; `None` without a time to live.
