@@ -201,12 +201,14 @@ impl CollectionPlan {
 
     /// Refuses a new copy into a target that applications already use.
     pub fn check_not_in_use(&self) -> Result<()> {
-        match (&self.request.switch_alias, &self.aliased) {
-            (Some(name), Some(found)) if *found == self.request.name => {
-                Err(alias::in_use(name, found))
-            }
-            _ => Ok(()),
-        }
+        self.alias_of_target()
+            .map_or(Ok(()), |it| Err(alias::in_use(it, &self.request.name)))
+    }
+
+    /// The alias of `--switch-alias`, if it already leads to the target.
+    pub fn alias_of_target(&self) -> Option<&str> {
+        let leads_there = self.aliased.as_ref() == Some(&self.request.name);
+        self.request.switch_alias.as_deref().filter(|_| leads_there)
     }
 
     /// The ids and times in the active tenants that the job may write in the target, whose definition is `found`.

@@ -16,10 +16,10 @@ use crate::commands::live::identity::{
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::{Created, decode_definitions, has_only_active_tenants};
+use crate::commands::receiver::{self, Created, decode_definitions, has_only_active_tenants};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::job::{Job, Member, Pass, Phase};
+use crate::job::{Job, Member};
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::{Client, Collection};
@@ -108,38 +108,17 @@ pub(super) async fn check_may_resume(
     pause::check_targets_unused(session, group, state).await
 }
 
-/// Refuses to continue a move whose alias somebody else has switched. The job does that only after its passes, which
-/// overwrite without looking.
+/// Refuses to continue a move whose alias somebody else has switched.
 fn check_not_switched_early(group: &[CollectionPlan], earlier: &Earlier) -> Result<()> {
-    if !earlier.continues() || !CATCH_UP.is_in(&earlier.state) {
-        return Ok(());
-    }
-    for planned in group {
-        if let Err(error) = planned.check_not_in_use()
-            && has_passes_left(&earlier.folder.open_store()?.job, group)?
-        {
-            let (source, target) = (&planned.request.collection, &planned.request.name);
-            return Err(error.with_hint(format!(
-                "the copy is incomplete, so point the alias back to `{source}`; a resume then undoes what applications have written to `{target}`"
-            )));
+    for planned in group.iter().filter(|_| CATCH_UP.is_in(&earlier.state)) {
+        let request = &planned.request;
+        if let Some(alias) = planned.alias_of_target() {
+            let source = Some(request.collection.as_str());
+            let target = (&request.name, &planned.wanted.definition);
+            receiver::check_not_switched_early(earlier, alias, source, target)?;
         }
     }
     Ok(())
-}
-
-fn has_passes_left(job: &Job, group: &[CollectionPlan]) -> Result<bool> {
-    let mut has_references = false;
-    for planned in group {
-        has_references |= !planned.wanted.definition.references()?.is_empty();
-    }
-    Ok(match job.phase {
-        Phase::Planned | Phase::Preparing => true,
-        // The phase stays until the first of the last stages has ended.
-        Phase::Moving(pass) => {
-            job.open_lanes().next().is_some() || pass == Pass::Objects && has_references
-        }
-        Phase::Finishing | Phase::Done(_) => false,
-    })
 }
 
 /// Refuses to delete targets that applications use.

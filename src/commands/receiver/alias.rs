@@ -1,11 +1,13 @@
-//! The alias that `--switch-alias` points at the target.
+//! The alias that `--switch-alias` points at the target. Once it leads there, applications write to the target.
 
+use crate::commands::earlier::Earlier;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::receiver::Target;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::model::CollectionName;
+use crate::job::{Pass, Phase};
+use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection};
 
@@ -26,6 +28,51 @@ pub(in crate::commands) async fn look_up_alias(
             .with_hint("pass another name to --switch-alias"));
     }
     session.at(client).alias_target(&alias).await
+}
+
+/// The error for a job that would overwrite or delete a target that is in use.
+pub(in crate::commands) fn alias_in_use(alias: &str, target: &CollectionName) -> Error {
+    Error::new(
+        Kind::Mismatch,
+        format!(
+            "alias `{alias}` already leads to `{target}`, so applications may have written to it"
+        ),
+    )
+    .with_kept(format!("`{target}` was not changed"))
+    .with_hint(
+        "another copy would undo their changes; if you want that, point the alias elsewhere first",
+    )
+}
+
+/// For an alias that leads to the target: refuses to continue a job that has passes left, because they overwrite without
+/// looking. A job switches the alias only after them, so somebody else has done it.
+pub(in crate::commands) fn check_not_switched_early(
+    earlier: &Earlier,
+    alias: &str,
+    previous: Option<&str>,
+    (target, definition): (&CollectionName, &Definition),
+) -> Result<()> {
+    if !earlier.continues() {
+        return Ok(());
+    }
+    let job = earlier.folder.open_store()?.job;
+    let has_passes_left = match job.phase {
+        Phase::Planned | Phase::Preparing => true,
+        // The phase stays until the first of the last stages has ended.
+        Phase::Moving(pass) => {
+            job.open_lanes().next().is_some()
+                || pass == Pass::Objects && !definition.references()?.is_empty()
+        }
+        Phase::Finishing | Phase::Done(_) => false,
+    };
+    if !has_passes_left {
+        return Ok(());
+    }
+    let place = previous.map_or("elsewhere".to_owned(), |it| format!("back to `{it}`"));
+    Err(alias_in_use(alias, target).with_hint(format!(
+        "the {} is incomplete, so point the alias {place}; a resume may then undo what applications have written to `{target}`",
+        earlier.state.spec.identity.noun()
+    )))
 }
 
 impl Target<'_> {

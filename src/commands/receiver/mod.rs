@@ -55,7 +55,7 @@ use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
-pub(super) use alias::look_up_alias;
+pub(super) use alias::{alias_in_use, check_not_switched_early, look_up_alias};
 pub(super) use batch::{Unwritten, apply_page};
 pub(super) use by_hand::put_by_hand;
 pub(super) use compatibility::{check_lacks, lost_blobs, to_server, warn_of_erased};

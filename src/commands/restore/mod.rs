@@ -195,6 +195,9 @@ impl ArchivePlan {
     /// Refuses if the server or the key does not allow this restore, or if the user has not confirmed its cost.
     async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
         let (request, client, name) = (&self.request, &self.client, &self.name);
+        if let Some(earlier) = earlier {
+            self.check_not_in_use(session, earlier).await?;
+        }
         let wishes = (self.rules(), request.moves_vectors(&self.archive));
         check_lacks(session, (client, &self.version), &self.fitted, wishes)?;
         warn_of_erased(session, &self.there, wishes)?;

@@ -5,11 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::obligations::definition::active;
 use crate::commands::live::permissions::{self, Step};
 use crate::commands::live::tenants::change;
 use crate::commands::receiver::{
-    Caution, has_aliases, locked_out_roles, look_up_alias, put_by_hand,
+    Caution, Created, alias_in_use, check_not_switched_early, has_aliases, locked_out_roles,
+    look_up_alias, put_by_hand,
 };
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::facts::MemberFacts;
@@ -65,13 +67,10 @@ impl ArchivePlan {
             Step::CreateAlias
         };
         permissions::check(session, client, name.as_str(), &[Some(step)]).await?;
-        let policy = session.context().policy;
         let Some(old) = &self.aliased else {
             // With a typo, applications would keep the old collection.
             let archived = &self.archive.header().collection;
-            let mut known = policy
-                .run("list aliases", || client.aliases(archived))
-                .await?;
+            let mut known = session.at(client).aliases(archived).await?;
             known.extend_from_slice(self.archive.aliases());
             if !known.is_empty() && !known.contains(alias) {
                 let names = Vec::from_iter(BTreeSet::from_iter(known.iter().map(String::as_str)));
@@ -89,6 +88,7 @@ impl ArchivePlan {
         };
         self.cautions
             .extend(locked_out_roles(session, client, old, name).await?);
+        let policy = session.context().policy;
         let mut later = policy
             .run("list tenants", || tenants_of(client, old))
             .await?;
@@ -103,6 +103,32 @@ impl ArchivePlan {
             });
         }
         Ok(())
+    }
+
+    /// Refuses to overwrite or delete the collection of an unfinished job once applications use it.
+    pub(super) async fn check_not_in_use(
+        &self,
+        session: &Session,
+        earlier: &Earlier,
+    ) -> Result<()> {
+        let Some(alias) = &self.request.switch_alias else {
+            return Ok(());
+        };
+        let found = look_up_alias(session, &self.client, alias).await?;
+        if found.as_ref() != Some(&self.name) {
+            return Ok(());
+        }
+        if earlier.fate == Fate::Restarts
+            && Created::claim(&earlier.folder.obligations()?, &self.name).is_some()
+        {
+            return Err(alias_in_use(alias, &self.name).with_hint(format!(
+                "a restart would delete it; point the alias elsewhere first, or keep everything as it is with `elysiactl jobs cancel {}`",
+                earlier.state.job
+            )));
+        }
+        let previous = PREVIOUS.of_member(self.member).of(&earlier.state)?;
+        let target = (&self.name, &self.fitted.definition);
+        check_not_switched_early(earlier, alias, previous.as_deref(), target)
     }
 
     pub(super) fn describe_switch(&self, plan: &mut Plan) {

@@ -90,6 +90,27 @@ fn a_restart_does_not_delete_what_applications_use() {
 }
 
 #[test]
+fn a_collection_that_somebody_has_put_behind_the_alias_is_neither_overwritten_nor_deleted() {
+    let world = World::with(30);
+    let restore = switch(&world) + " --force --batch-size 10";
+    world.run_killed(&restore, 2, WRITE, Moment::After);
+    world.store().add_alias("Live", "Back");
+    let (before, writes) = (world.store().dump("Back"), world.writes());
+    for flags in ["--resume", "--resume --dry-run"] {
+        let ended = world.run(&format!("{restore} {flags}")).with(8);
+        assert_says(&ended, "point the alias back to `Article`");
+    }
+    let ended = world.run(&format!("{restore} --restart")).with(8);
+    assert_says(&ended, "a restart would delete it");
+    assert!(world.store().dump("Back") == before && world.writes() == writes);
+
+    world.store().add_alias("Live", "Article");
+    world.run(&format!("{restore} --resume")).with(0);
+    world.assert_equal("Article", "Back");
+    assert_eq!(aliased(&world), "Back");
+}
+
+#[test]
 fn what_would_show_a_partial_result_is_refused() {
     let world = with_tenants();
     let restore = switch(&world) + " --force";

@@ -4,27 +4,15 @@
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::request::{ALIAS, ALIASED};
 use crate::commands::live::server::ServerHandle;
-pub(in crate::commands::copy) use crate::commands::receiver::look_up_alias as look_up;
+pub(in crate::commands::copy) use crate::commands::receiver::{
+    alias_in_use as in_use, look_up_alias as look_up,
+};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::Member;
 use crate::journal::State;
 use crate::model::CollectionName;
 use crate::weaviate::Client;
-
-/// The error for a copy into a target that is in use.
-pub(in crate::commands::copy) fn in_use(alias: &str, target: &CollectionName) -> Error {
-    Error::new(
-        Kind::Mismatch,
-        format!(
-            "alias `{alias}` already leads to `{target}`, so applications may have written to it"
-        ),
-    )
-    .with_kept(format!("`{target}` was not changed"))
-    .with_hint(
-        "another copy would undo their changes; if you want that, point the alias elsewhere first",
-    )
-}
 
 /// Refuses to take the alias from a third collection that the user was not asked about: another move has finished since
 /// the job started. The alias now leads to `found`.
