@@ -148,7 +148,9 @@ impl Out {
     pub fn data(&self, text: &str) -> Result<()> {
         match self.write(&format!("{text}\n")) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            done => done.doing(|| "cannot write to standard output".into()),
+            done => done
+                .doing(|| "cannot write to standard output".into())
+                .map_err(|error| error.with_hint("free disk space, or send the output elsewhere")),
         }
     }
 

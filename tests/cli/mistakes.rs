@@ -54,6 +54,29 @@ fn a_restore_refuses_flags_that_would_have_no_effect() {
 }
 
 #[test]
+fn the_hint_says_what_a_command_lacks() {
+    let world = World::new(Settings::default());
+    for (words, code, hint) in [
+        ("col backup --all", 10, "the server has no collections"),
+        ("col backup", 2, "or pass --all"),
+        ("col backup A --keep-last 1", 2, "add --verify"),
+        (
+            "col restore --from out",
+            2,
+            "--latest <COLLECTION> or --all",
+        ),
+        ("col restore A --latest", 2, "add --from"),
+        ("col restore latest", 10, "`latest` needs --from"),
+        ("col diff latest A", 10, "`latest` needs --from"),
+        ("col diff A latest:A", 2, "`latest` needs --from"),
+        ("backups prune --from out --retire", 2, "to be retired"),
+    ] {
+        let ended = world.run(words).with(code);
+        assert!(ended.stderr.contains(hint), "{ended:#?}");
+    }
+}
+
+#[test]
 fn a_repeated_restore_with_verify_notices_changed_objects() {
     let world = World::with(5);
     let words = format!(

@@ -28,6 +28,17 @@ fn remedy(problem: &Value) -> &str {
 }
 
 #[test]
+fn a_misspelt_name_gets_a_remedy_that_works() {
+    let world = World::with(6);
+    let found = problem(&world, "Articel", "backups");
+    assert_eq!(
+        found["message"],
+        "not on the server, and no complete archive: Articel"
+    );
+    assert!(world.run(remedy(&found)).with(0).stdout.contains("Article"));
+}
+
+#[test]
 fn missing_unverified_old_and_shrunken_backups_are_problems() {
     let world = World::with(6);
     assert_eq!(

@@ -153,13 +153,7 @@ fn refusal(error: &clap::Error) -> Refusal {
 
 fn usage(error: &clap::Error) -> Error {
     let (message, hint) = match error.kind() {
-        ErrorKind::MissingRequiredArgument => (
-            format!(
-                "missing argument: {}",
-                context(error, ContextKind::InvalidArg)
-            ),
-            Some(usage_line(error)),
-        ),
+        ErrorKind::MissingRequiredArgument => missing_argument(error),
         ErrorKind::InvalidSubcommand => unknown_command(error),
         ErrorKind::UnknownArgument => unknown_argument(error),
         _ => words_of(error),
@@ -180,6 +174,28 @@ fn words_of(error: &clap::Error) -> (String, Option<String>) {
     let meant = context(error, ContextKind::SuggestedValue);
     let hint = (!meant.is_empty()).then(|| format!("did you mean `{meant}`?"));
     (first, hint)
+}
+
+/// The line of usage is the hint, unless it hides why the argument is needed or what can take its place.
+fn missing_argument(error: &clap::Error) -> (String, Option<String>) {
+    let (command, missing) = (
+        asked_command(error),
+        context(error, ContextKind::InvalidArg),
+    );
+    let advice = match (command.trim_start_matches("elysiactl "), missing.as_str()) {
+        ("col backup", "<NAME>...") => Some("name the collections to back up, or pass --all"),
+        ("col backup", "--verify") => {
+            Some("add --verify: --keep-last deletes archives only after the new one was verified")
+        }
+        ("col restore", "<FILE>...") => Some(
+            "name an archive; with --from <DEST>, you can also pass --latest <COLLECTION> or --all",
+        ),
+        ("backups prune", "<COLLECTION>...") => Some("name the collections that are to be retired"),
+        (_, "--from <DEST>") => Some("add --from with the folder or the address of the archives"),
+        _ => None,
+    };
+    let hint = advice.map_or_else(|| usage_line(error), str::to_owned);
+    (format!("missing argument: {missing}"), Some(hint))
 }
 
 fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {

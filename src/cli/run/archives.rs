@@ -16,6 +16,13 @@ use crate::journal::StateDir;
 use crate::model::CollectionName;
 use crate::storage::Destination;
 
+/// The hint for `latest` or `latest:COLLECTION` without a destination, unless a file has that name.
+pub(super) fn hint_for_latest(word: &str, from: Option<&str>) -> Option<&'static str> {
+    let is_latest = word.split(':').next() == Some("latest") && !Path::new(word).exists();
+    (is_latest && from.is_none())
+        .then_some("`latest` needs --from with the folder or the address of the archives")
+}
+
 impl Run {
     /// The paths of archives, each named by its path or by its id at `from`.
     pub(super) async fn find_archives(
@@ -23,7 +30,7 @@ impl Run {
         words: &[String],
         from: Option<&str>,
     ) -> Result<Vec<String>> {
-        let hint = self.hint_for_collections(words, from);
+        let hint = self.hint_for_names(words, from);
         if let (Some(hint), None, [first, ..]) = (&hint, from, words) {
             return Err(
                 Error::new(Kind::NotFound, format!("there is no archive `{first}`"))
@@ -50,8 +57,11 @@ impl Run {
         Ok(words.iter().filter_map(path).collect())
     }
 
-    /// The hint for a restore that names collections in the place of archives.
-    fn hint_for_collections(&self, words: &[String], from: Option<&str>) -> Option<String> {
+    /// The hint for a restore that names collections in the place of archives, and for `latest` without a destination.
+    fn hint_for_names(&self, words: &[String], from: Option<&str>) -> Option<String> {
+        if let Some(hint) = words.first().and_then(|it| hint_for_latest(it, from)) {
+            return Some(hint.to_owned());
+        }
         let is_collection = |word: &String| {
             let is_archive =
                 word.contains("_full_") || word.contains("_diff_") || Path::new(word).exists();

@@ -68,8 +68,13 @@ pub(super) async fn choose(
                 .any(|pattern| is_meant(pattern, name.as_str()))
     });
     if names.is_empty() {
-        return Err(Error::new(Kind::NotFound, "no collection is selected")
-            .with_hint("run `elysiactl col ls` for a list of collections"));
+        let hint = match needs_list && there.is_empty() {
+            true => {
+                "the server has no collections; if it should have some, check --url and --profile"
+            }
+            false => "--exclude leaves none; run `elysiactl col ls` for a list of collections",
+        };
+        return Err(Error::new(Kind::NotFound, "no collection is selected").with_hint(hint));
     }
     let existing = needs_list.then_some(there);
     Ok(ChosenCollections { names, existing })

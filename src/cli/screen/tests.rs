@@ -183,6 +183,6 @@ fn a_path_that_cannot_be_written_is_not_a_success() {
     assert_eq!(
         stderr.text(),
         "error: cannot write to standard output: no storage space\n  \
-         hint: free disk space, then resume\n"
+         hint: free disk space, or send the output elsewhere\n"
     );
 }

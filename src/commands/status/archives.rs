@@ -49,6 +49,7 @@ impl Scene<'_> {
         expected: &BTreeSet<String>,
     ) -> Vec<Finding> {
         let (command, age) = (self.backup_command(), roughly(self.request.max_age));
+        const UNKNOWN: &str = "not on the server, and no complete archive";
         let too_old = format!("no complete archive from the last {age}");
         let archives = &self.choice.holdings.archives;
         let is_verified = |name: &str| {
@@ -69,7 +70,9 @@ impl Scene<'_> {
                 .named(name)
                 .is_some_and(|it| it.absence.is_some())
         };
+        let is_unknown = |name: &str| self.server.is_some_and(|it| !it.has(name));
         let fault = |name: &str| match checked.get(name).filter(|it| it.freshness.last.is_some()) {
+            None if is_unknown(name) => Some(UNKNOWN),
             None => Some("no complete archive"),
             Some(it) if it.missed_by.is_some() || is_left_out(name) => {
                 Some("no usable archive from the last run")
@@ -81,10 +84,18 @@ impl Scene<'_> {
         for name in expected {
             by_fault.entry(fault(name)).or_default().push(name);
         }
-        let mut all = Vec::new();
+        let (words, mut all) = (&self.request.words, Vec::new());
         for (fault, names) in by_fault {
             let count = counted(names.len() as u64, "collection");
             let finding = match fault {
+                Some(UNKNOWN) => Finding::problem(
+                    "backups",
+                    format!("{UNKNOWN}: {}", few(&names)),
+                    format!(
+                        "check the name; `elysiactl col ls{}{}` lists the collections",
+                        words.profile, words.server
+                    ),
+                ),
                 Some(fault) => Finding::problem(
                     "backups",
                     format!("{fault}: {}", few(&names)),

@@ -12,6 +12,7 @@ use crate::cli::flags::compare::{DiffArgs, VerifyArgs};
 use crate::cli::flags::restore::is_path;
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
+use crate::cli::run::archives::hint_for_latest;
 use crate::cli::run::ends::{Second, Servers, Written};
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::{Done, Run};
@@ -25,6 +26,16 @@ use crate::retry::Policy;
 use crate::weaviate::Replicas;
 
 pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done> {
+    // Without --from, `latest` is the name of a collection or of a profile.
+    let hint_for = |word: &str| hint_for_latest(word, args.from.as_deref());
+    let hint = hint_for(&args.one).or(hint_for(&args.two));
+    compare(run, args).await.map_err(|error| match hint {
+        Some(hint) if matches!(error.kind(), Kind::NotFound | Kind::Usage) => error.with_hint(hint),
+        _ => error,
+    })
+}
+
+async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
     let request = request(run, args).await?;
     let mut session = run.comparing_session()?;
     session.policy.patience = (!args.retry_for.is_zero()).then_some(args.retry_for);
