@@ -246,11 +246,8 @@ pub async fn create_collection(
         };
         made.push(create_defined(session, connection, first, Some(file)).await?);
     }
-    let policy = session.context().policy;
     for (name, property) in &postponed {
-        policy
-            .run("add a reference", || client.add_property(name, property))
-            .await?;
+        session.at(&client).add_property(name, property).await?;
     }
     Definition::choose(made, names.last())
 }

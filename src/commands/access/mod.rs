@@ -61,9 +61,7 @@ async fn of_server(session: &Session, client: &Client) -> Result<AccessRules> {
         );
         return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was changed"));
     }
-    let policy = session.context().policy;
-    let rules = policy.run("read roles and users", || client.access_rules());
-    rules.await
+    session.at(client).access_rules().await
 }
 
 /// The differences between the rules of two ends, one sentence fragment each.

@@ -144,9 +144,8 @@ impl<'a> Transfer<'a> {
             self.check_users(&users.collect::<Vec<_>>(), keys).await?;
         }
         let actions: BTreeSet<&str> = items.iter().flat_map(actions).copied().collect();
-        let (policy, actions) = (session.context().policy, Vec::from_iter(actions));
-        let look = || client.lacking_actions("*", &actions);
-        let lacking = policy.run("check the permissions of the key", look).await?;
+        let actions = Vec::from_iter(actions);
+        let lacking = session.at(client).lacking_actions("*", &actions).await?;
         if lacking.is_empty() {
             return Ok(());
         }
@@ -159,13 +158,12 @@ impl<'a> Transfer<'a> {
 
     /// Refuses to create these users where that is not possible, or would overwrite a key.
     async fn check_users(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
-        let (address, policy) = (self.client.address(), self.session.context().policy);
-        let look = || self.client.has_database_users();
+        let (address, server) = (self.client.address(), self.session.at(&self.client));
         let error = if let Some(user) = users.iter().find(|user| keys.has_key(user)) {
             let path = keys.path().display();
             let message = format!("`{path}` has a key of `{user}`, who is no user at {address}");
             Error::new(Kind::Usage, message).with_hint("pass another path with --new-keys-to")
-        } else if !users.is_empty() && !policy.run("read roles and users", look).await? {
+        } else if !users.is_empty() && !server.has_database_users().await? {
             Error::new(Kind::Incompatible, format!("{address} has no database users")).with_hint(
                 "start the server with AUTHENTICATION_DB_USERS_ENABLED=true, or leave --new-keys-to out",
             )
@@ -274,7 +272,7 @@ impl<'a> Transfer<'a> {
             tries.pause(error).await?;
         };
         if !user.is_active {
-            policy.run(doing, || client.deactivate_user(name)).await?;
+            self.session.at(client).deactivate_user(name).await?;
         }
         keys.enter(name, Some(&key))
     }

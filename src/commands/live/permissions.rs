@@ -52,10 +52,7 @@ pub(crate) async fn check(
     if actions.is_empty() {
         return Ok(());
     }
-    let (policy, look) = (session.context().policy, || {
-        client.lacking_actions(name, &actions)
-    });
-    let lacking = policy.run("check the permissions of the key", look).await?;
+    let lacking = session.at(client).lacking_actions(name, &actions).await?;
     if lacking.is_empty() {
         return Ok(());
     }
@@ -71,8 +68,7 @@ pub(crate) async fn check(
 
 /// Warns if a list of collections may lack some, because the key may not read all.
 pub(crate) async fn warn_of_hidden_collections(session: &Session, client: &Client) -> Result<()> {
-    let (policy, look) = (session.context().policy, || client.may_hide_collections());
-    if policy.run("check the permissions of the key", look).await? {
+    if session.at(client).may_hide_collections().await? {
         session.warn(&format!(
             "the key may read only some collections of {}; any others are left out",
             client.address()

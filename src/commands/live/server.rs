@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::model::{CollectionName, Definition, Key, Tenant};
+use crate::model::{AccessRules, CollectionName, Definition, Key, Tenant};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Meta, ShardIndexes, ShardState, TenantState, Uptime};
 
@@ -78,4 +78,15 @@ retried! {
     "list the nodes": uptime() -> Option<Uptime>;
     "list the nodes": is_single_node() -> bool;
     "list the nodes": is_in_read_only_mode() -> bool;
+    "list the nodes": node_states() -> Vec<(String, String)>;
+    "list aliases": is_behind_alias(name: &CollectionName) -> bool;
+    "add a reference": add_property(name: &CollectionName, property: &serde_json::Value) -> bool;
+    "list objects": first_keys(name: &CollectionName, tenant: &Tenant, limit: u32) -> Vec<Key>;
+    "delete an object": delete_everywhere(name: &CollectionName, key: &Key) -> ();
+    "check the permissions of the key": may_hide_collections() -> bool;
+    "check the permissions of the key": lacking_actions(name: &str, actions: &[&'static str]) -> Vec<&'static str>;
+    "read roles and users": access_rules() -> AccessRules;
+    "read roles and users": has_database_users() -> bool;
+    "list roles": role_rules() -> AccessRules;
+    "create a user": deactivate_user(name: &str) -> ();
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::commands::live::identity::{Marks, ask};
 use crate::commands::live::indexes::{IndexCheck, mender_of};
+use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::presence::with_status;
 use crate::commands::receiver::conflicts::owed::add_owed_references;
 use crate::commands::session::server::Server;
@@ -56,8 +57,8 @@ async fn index_again(session: &Session, server: &Server, folder: &Arc<JobFolder>
             continue;
         }
         let name = CollectionName::parse(name)?;
-        policy.run("ask for the version", || client.meta()).await?;
-        let found = policy.run("find the collection", || client.collection(&name));
+        ServerHandle::new(&policy, &client).meta().await?;
+        let found = ServerHandle::new(&policy, &client).collection(&name);
         let Collection::Found(definition) = found.await? else {
             continue;
         };

@@ -16,8 +16,7 @@ pub(in crate::commands) async fn locked_out_roles(
     if old == new {
         return Ok(None);
     }
-    let policy = session.context().policy;
-    let text = match policy.run("list roles", || client.role_rules()).await {
+    let text = match session.at(client).role_rules().await {
         Ok(rules) => {
             let roles = rules.losing_access(old, new);
             if roles.is_empty() {

@@ -327,11 +327,10 @@ impl<'a> IndexStage<'a> {
 
     /// True if the job has created the collection, and nothing shows that applications use it.
     async fn is_unused(&self) -> Result<bool> {
-        let (target, policy) = (self.target, self.target.session.context().policy);
-        let is_aliased = || target.client.is_behind_alias(&target.name);
+        let (target, server) = (self.target, self.check.live.server());
         Ok(self.writer.is_alone()
             && target.is_created()?
-            && !policy.run("list aliases", is_aliased).await?)
+            && !server.is_behind_alias(&target.name).await?)
     }
 
     /// True if it has written anything.
@@ -444,7 +443,7 @@ impl<'a> IndexStage<'a> {
 
     /// Deletes the objects that stay missed, and writes all of `keys` from the source. Returns what is missed then.
     async fn write_again(&self, keys: &[Key], stuck: &[Miss]) -> Result<Vec<Miss>> {
-        let (target, policy) = (self.target, self.target.session.context().policy);
+        let target = self.target;
         let stuck = keys_of(stuck);
         if target.guard.knows_any(&mut stuck.iter()) {
             let is_kept = |key: &Key| stuck.binary_search(key).is_err();
@@ -453,8 +452,8 @@ impl<'a> IndexStage<'a> {
                 .change(|marks| marks.witnesses.retain(|it| is_kept(&it.key)))?;
         }
         for key in &stuck {
-            let delete = || target.client.delete_everywhere(&target.name, key);
-            match policy.run("delete an object", delete).await {
+            let server = self.check.live.server();
+            match server.delete_everywhere(&target.name, key).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => break,
                 deleted => deleted?,
             }

@@ -246,14 +246,14 @@ impl RestoreOperation<'_> {
 
     /// An application that uses an alias creates a collection of that name on an empty server.
     async fn check_aliases_are_free(&self, planned: &ArchivePlan) -> Result<()> {
-        let (request, policy) = (&planned.request, self.session.context().policy);
+        let request = &planned.request;
         for alias in request
             .other_aliases(&planned.archive)
             .iter()
             .filter(|_| request.name.is_none())
         {
             let alias = CollectionName::parse(alias)?;
-            let there = policy.run("find the collection", || self.client.collection(&alias));
+            let there = self.session.at(&self.client).collection(&alias);
             if matches!(there.await?, Collection::Found(_)) {
                 let message = format!(
                     "a collection has the name of alias `{alias}` of `{}`",
@@ -294,8 +294,7 @@ impl RestoreOperation<'_> {
         let live = Handle::new(self.session, &self.client, &planned.name, found);
         let mut tenants = vec![Tenant::NONE];
         if found.has_tenants()? {
-            let list = || self.client.tenants(&planned.name);
-            let all = live.policy.run("list tenants", list).await?;
+            let all = live.server().tenants(&planned.name).await?;
             if all.iter().any(|it| it.status != TenantStatus::Hot) {
                 return Ok(Some("has inactive tenants, which may hold objects"));
             }
@@ -328,8 +327,8 @@ impl RestoreOperation<'_> {
             return Ok(false);
         };
         let policy = session.context().policy;
-        let count = policy.run("count objects", || client.count(name, &Tenant::NONE));
-        Ok(count.await? >= planned.expected()
+        let count = session.at(client).count(name, &Tenant::NONE).await?;
+        Ok(count >= planned.expected()
             && ask(&policy, client, name, &Marks::parse(&marks)?)
                 .await?
                 .is_yes())

@@ -45,14 +45,12 @@ impl ServerState {
         let version = lookup::version(session, client).await?;
         permissions::warn_of_hidden_collections(session, client).await?;
         let policy = session.context().policy;
-        let all = policy
-            .run("list collections", || client.collections())
-            .await?;
+        let all = session.at(client).collections().await?;
         let names = all
             .iter()
             .map(Definition::name)
             .collect::<Result<Vec<_>>>()?;
-        let mut nodes = match policy.run("list nodes", || client.node_states()).await {
+        let mut nodes = match session.at(client).node_states().await {
             Err(error) if error.kind() == Kind::Unauthorised => Vec::new(),
             nodes => nodes?,
         };

@@ -65,7 +65,7 @@ impl Trial {
             .await;
         let remedy = "grant the key the permissions listed in docs/reference/permissions.md";
         self.add("permissions", permitted, remedy);
-        let rules = policy.run("read the roles", || client.access_rules()).await;
+        let rules = session.at(&client).access_rules().await;
         self.reads_access = rules.is_ok();
         let roles = match rules {
             Ok(_) => Finding::fact("roles", "can be backed up"),

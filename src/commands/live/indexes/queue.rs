@@ -145,11 +145,7 @@ impl IndexCheck<'_> {
     }
 
     async fn load(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
-        let list = |tenant| {
-            self.live.policy.run("list objects", move || {
-                self.live.client.first_keys(&self.live.name, tenant, 1)
-            })
-        };
+        let list = |tenant| self.live.server().first_keys(&self.live.name, tenant, 1);
         for_each(tenants, list).await.map(drop)
     }
 

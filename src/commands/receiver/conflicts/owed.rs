@@ -11,6 +11,7 @@ use super::between_passes::Archived;
 use crate::commands::live::handle::Handle;
 use crate::commands::live::identity::{Guard, Marks, ask, check_address};
 use crate::commands::live::indexes::mender_of;
+use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::batch::apply_page;
@@ -88,8 +89,8 @@ pub(in crate::commands) async fn add_owed_references(
         }
         let (client, policy) = (server.client(Role::Target)?, session.first_contact());
         check_address(session, &state, &client)?;
-        policy.run("ask for the version", || client.meta()).await?;
-        let found = policy.run("find the collection", || client.collection(&name));
+        ServerHandle::new(&policy, &client).meta().await?;
+        let found = ServerHandle::new(&policy, &client).collection(&name);
         let Collection::Found(definition) = found.await? else {
             continue;
         };
