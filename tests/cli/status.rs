@@ -28,6 +28,18 @@ fn remedy(problem: &Value) -> &str {
 }
 
 #[test]
+fn a_restore_whose_collection_was_deleted_is_to_be_cancelled() {
+    let world = safe_world();
+    let restore =
+        "col restore --from backups --latest Article --name Copy --batch-size 1 --workers 1";
+    world.run_killed(restore, 3, ("POST", "/v1/batch/objects"), Moment::After);
+    assert!(remedy(&problem(&world, "", "jobs")).starts_with("jobs resume"));
+    world.run("col rm Copy --force").with(0);
+    world.run(remedy(&problem(&world, "", "jobs"))).with(0);
+    world.run("status").with(0);
+}
+
+#[test]
 fn a_misspelt_name_gets_a_remedy_that_works() {
     let world = World::with(6);
     let found = problem(&world, "Articel", "backups");

@@ -3,14 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Finding, few, roughly, since};
+use super::server::ServerState;
 use super::{RemedyWords, StatusRequest};
 use crate::commands::copy::StandbyLag;
 use crate::commands::inventory::quoted;
+use crate::commands::live::identity::Marks;
 use crate::commands::run::jobs::run_of;
 use crate::commands::run::{RunState, RunStatus};
 use crate::error::Result;
 use crate::job::{JobId, JobKind};
 use crate::journal::{Obligation, State, StateDir};
+use crate::model::CollectionName;
 
 #[derive(Default)]
 pub(super) struct LocalState {
@@ -22,7 +25,12 @@ pub(super) struct LocalState {
 }
 
 impl LocalState {
-    pub fn read_jobs(&mut self, state: &StateDir, address: &str) -> Result<()> {
+    pub fn read_jobs(
+        &mut self,
+        state: &StateDir,
+        address: &str,
+        server: Option<&ServerState>,
+    ) -> Result<()> {
         let (listed, runs) = (state.unsettled_jobs()?, RunState::all(state)?);
         // A later run with the same key has taken over the work of an earlier one.
         let mut last = BTreeMap::new();
@@ -58,11 +66,21 @@ impl LocalState {
             let identity = &job.spec.identity;
             let fills =
                 matches!(identity.kind, JobKind::Restore | JobKind::Copy) && !identity.is_repair();
+            let mut lost = None;
             if fills && !job.is_done && job.address.as_deref() == Some(address) {
                 self.written.extend(identity.targets().map(str::to_owned));
+                let server = server.filter(|_| !it.is_running && !identity.is_drill());
+                lost = server.and_then(|server| lost_target(state, job, server));
             }
             let run = run_of(job).and_then(|id| reported.get(&id).copied());
-            if !job.is_done && run.is_none() {
+            if let Some(name) = lost {
+                let (id, noun) = (&it.id, identity.noun());
+                let message =
+                    format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
+                let remedy = format!("`elysiactl jobs cancel {id}`");
+                self.findings
+                    .push(Finding::problem("jobs", message, remedy).about(&[name]));
+            } else if !job.is_done && run.is_none() {
                 self.add_unfinished(
                     &it.id,
                     &job.spec.identity.noun(),
@@ -167,6 +185,18 @@ impl LocalState {
         }
         Ok(())
     }
+}
+
+/// A target that the job has seen and the server lacks. What the job has written there is gone.
+fn lost_target<'a>(state: &StateDir, job: &'a State, server: &ServerState) -> Option<&'a str> {
+    let identity = &job.spec.identity;
+    let was_seen = |name: &str| {
+        let key = Marks::key(identity, &CollectionName::parse(name).ok()?);
+        let marks = state.identity_of(&job.job, key.as_deref()).ok()??;
+        Some(Marks::parse(&marks).ok()?.know_anything())
+    };
+    let mut targets = identity.targets();
+    targets.find(|name| !server.has(name) && was_seen(name) == Some(true))
 }
 
 /// A drill runs on a spare server, but for the sake of this one.

@@ -104,7 +104,7 @@ pub(crate) async fn find_status(
     let unreadable =
         |topic, error| Finding::failure(topic, &error, "check --state-dir and the access to it");
     let mut local = LocalState::default();
-    if let Err(error) = local.read_jobs(&session.state, client.address()) {
+    if let Err(error) = local.read_jobs(&session.state, client.address(), server.as_ref().ok()) {
         all.push(unreadable("jobs", error));
     }
     all.append(&mut local.findings);
