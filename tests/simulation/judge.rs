@@ -477,9 +477,14 @@ impl Judge<'_> {
         let is_deleted = |tenant: &str| {
             is_said && ledger.changed_tenants.contains(tenant) && !tenants.contains_key(tenant)
         };
-        let found = held_with(store, name, is_deleted)?;
+        let mut found = held_with(store, name, is_deleted)?;
         let explained = ledger.explains(&found, promise);
         explained.map_err(|why| Finding::new("the target is not exact", why))?;
+        // A replace reads and writes nothing in a tenant that its archive lacks, and names it.
+        let mut lines = self.outcome.printed.lines();
+        let spared = lines.find_map(|it| it.split_once("did not read are not changed: "));
+        let spared = Vec::from_iter(spared.into_iter().flat_map(|it| it.1.split(", ")));
+        found.retain(|key, _| !spared.contains(&key.0.as_str()));
         for node in 1..=3 {
             let mut replica = held_with(&store.replica(node), name, is_deleted)?;
             replica.retain(|key, _| found.contains_key(key));
