@@ -88,6 +88,14 @@ fn writes_of_applications_survive_every_command_that_writes() {
     assert!(findings.is_empty(), "{}", findings.join("\n\n"));
 }
 
+/// In these cases an application creates or updates an object between two readings of the comparison.
+#[test]
+fn a_replace_keeps_writes_from_a_comparison_that_is_repeated() {
+    for seed in [77, 133] {
+        writers::run(seed).unwrap_or_else(|findings| panic!("{findings}"));
+    }
+}
+
 #[test]
 fn a_seed_repeats_its_plan_and_the_plans_have_every_fault() {
     assert_eq!(Plan::new(7), Plan::new(7));

@@ -163,6 +163,8 @@ impl Operator<'_> {
                 let node = self.random.choice([1, 3, 3]).unwrap();
                 main.store().set_down(node, true);
                 (0..6).for_each(|_| sites.application().write(subject));
+                // The node takes a while to start.
+                sites.pass_time(Duration::from_secs(2));
                 main.store().set_down(node, false);
             }
             Fault::LostStateFolder => {

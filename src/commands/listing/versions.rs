@@ -118,16 +118,21 @@ impl Versions {
 
     /// Writes the same versions to a new file. Its content is durable on return.
     pub fn copy_to(&self, path: &Path) -> Result<()> {
-        let (copy, mut reader, mut run) =
-            (Versions::open(path)?, self.between(None, None), Vec::new());
+        let copy = Versions::open(path)?;
+        copy.add_all(self)?;
+        copy.make_durable()
+    }
+
+    /// Records the versions of another file; they replace earlier ones of the same objects.
+    pub fn add_all(&self, other: &Versions) -> Result<()> {
+        let (mut reader, mut run) = (other.between(None, None), Vec::new());
         while let Some(entry) = reader.advance()? {
             run.push(entry);
             if run.len() == MAX_RUN {
-                copy.add(run.drain(..))?;
+                self.add(run.drain(..))?;
             }
         }
-        copy.add(run)?;
-        copy.make_durable()
+        self.add(run)
     }
 
     fn cannot_write(&self) -> String {

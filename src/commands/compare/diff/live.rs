@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
 
@@ -18,6 +19,7 @@ use crate::archive::{Archive, Selection};
 use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::inventory::reading::ArchivesInUse;
 use crate::commands::inventory::record;
+use crate::commands::listing::versions::Version;
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::presence::{Obstacle, Presence};
@@ -209,17 +211,21 @@ pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Res
 }
 
 /// Compares everything, and records the objects of the collection in `files`. Also returns the last update time of
-/// the objects that differ.
+/// the objects that differ. `began` is the server's time.
 pub(crate) async fn find_surplus(
     session: &Session,
     part: RestoredPart<'_>,
     files: Option<&Surveyed>,
     to_activate: Option<TenantsToActivate>,
+    began: Option<i64>,
 ) -> Result<(Comparison, i64)> {
+    let writer = |file| KeyWriter::into_file(file, &session.state).map(Mutex::new);
     let judge = Replaced {
         last_update: Mutex::new(0),
-        surplus: files.map(|it| Mutex::new(KeyWriter::into_file(&it.surplus))),
-        common: files.map(|it| Mutex::new(KeyWriter::into_file(&it.common))),
+        began,
+        is_repeated: AtomicBool::new(false),
+        surplus: files.map(|it| writer(&it.surplus)).transpose()?,
+        common: files.map(|it| writer(&it.common)).transpose()?,
     };
     let found = compare_restored(session, part, &judge, to_activate).await?;
     judge
@@ -237,26 +243,46 @@ pub(crate) async fn find_surplus(
 
 struct Replaced<'a> {
     last_update: Mutex<i64>,
+    began: Option<i64>,
+    /// True once the whole collection was read.
+    is_repeated: AtomicBool,
     surplus: Option<Mutex<KeyWriter<'a>>>,
     common: Option<Mutex<KeyWriter<'a>>>,
+}
+
+impl Replaced<'_> {
+    /// An object that only a repeated reading finds was either missed by a stale replica or created in the meantime.
+    fn version(&self, times: Times) -> Version {
+        match self
+            .began
+            .filter(|_| self.is_repeated.load(Ordering::Relaxed))
+        {
+            Some(began) => Version::read_after(times.updated, began),
+            None => Version::Updated(times.updated),
+        }
+    }
 }
 
 impl Judge for Replaced<'_> {
     fn start(&self) {
         for file in self.surplus.iter().chain(&self.common) {
-            file.lock().clear();
+            file.lock().start();
         }
+    }
+
+    fn repeat(&self) {
+        self.is_repeated.store(true, Ordering::Relaxed);
     }
 
     fn meet(&self, key: &Key, times: Times) {
         if let Some(common) = &self.common {
-            common.lock().add(key, times.updated);
+            common.lock().add(key, self.version(times));
         }
     }
 
     fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         if let (Change::Extra, Some(times), Some(surplus)) = (change, times, &self.surplus) {
-            surplus.lock().add(key, times.updated);
+            surplus.lock().add(key, self.version(times));
         }
         if let (Change::Different, Some(times)) = (change, times) {
             let mut last = self.last_update.lock();

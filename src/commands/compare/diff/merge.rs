@@ -35,6 +35,9 @@ pub(super) trait Judge: Sync {
         self.judge(change, key, times[1])
     }
 
+    /// Both ends were read to their end, and are read once more.
+    fn repeat(&self) {}
+
     /// Both ends have this object; `times` are those at the second one.
     fn meet(&self, _key: &Key, _times: Times) {}
 

@@ -262,7 +262,10 @@ impl Ends {
                 .await?;
             for (end, check) in &mut checks {
                 match check.end().await? {
-                    ControlFlow::Continue(()) => continue 'again,
+                    ControlFlow::Continue(()) => {
+                        judge.repeat();
+                        continue 'again;
+                    }
                     ControlFlow::Break(None | Some(Assurance::Proven)) => {}
                     ControlFlow::Break(Some(assurance)) => unproven.push((*end, assurance)),
                 }

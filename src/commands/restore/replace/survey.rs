@@ -231,7 +231,13 @@ impl ArchivePlan {
         };
         let found = session
             .stop
-            .cuts_short(diff::find_surplus(&comparing, part, files, to_activate))
+            .cuts_short(diff::find_surplus(
+                &comparing,
+                part,
+                files,
+                to_activate,
+                began,
+            ))
             .await;
         let (found, last_update) = found.map_err(diff::of_target)?;
         Ok((found.counts, last_update.max(began.unwrap_or(0))))
