@@ -40,6 +40,20 @@ fn a_restore_whose_collection_was_deleted_is_to_be_cancelled() {
 }
 
 #[test]
+fn an_interrupted_drill_is_not_called_a_restore() {
+    let world = safe_world();
+    let drill = "backups drill --same-cluster --batch-size 1 --workers 1";
+    world.run_killed(drill, 2, ("POST", "/v1/batch/objects"), Moment::After);
+    let found = problem(&world, "", "jobs");
+    assert!(
+        found["message"].as_str().unwrap().starts_with("drill "),
+        "{found}"
+    );
+    world.run(remedy(&found)).with(0);
+    world.run("status").with(0);
+}
+
+#[test]
 fn a_misspelt_name_gets_a_remedy_that_works() {
     let world = World::with(6);
     let found = problem(&world, "Articel", "backups");

@@ -70,7 +70,7 @@ pub(in crate::commands) fn check_not_switched_early(
     }
     let place = previous.map_or("elsewhere".to_owned(), |it| format!("back to `{it}`"));
     Err(alias_in_use(alias, target).with_hint(format!(
-        "the {} is incomplete, so point the alias {place}; a resume may then undo what applications have written to `{target}`",
+        "the {} is incomplete, so point the alias {place}; a resume may then undo what applications have written to `{target}`, so back that up first",
         earlier.state.spec.identity.noun()
     )))
 }

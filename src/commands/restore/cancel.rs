@@ -35,8 +35,11 @@ pub(in crate::commands) async fn cancel(
     {
         let client = server.client(Role::Target)?;
         check_address(session, state, &client)?;
-        let kept =
-            |name: &CollectionName| format!("the partly restored collection `{name}` is kept");
+        let kept = |name: &CollectionName| {
+            format!(
+                "the partly restored collection `{name}` is kept; to add the objects that it lacks, restore the same archive into it with --merge --on-conflict skip"
+            )
+        };
         indexes::put_back(session, &client, &folder).await?;
         missing = cancel_targets(session, &client, (&folder, state), (remove_target, kept)).await?;
     }

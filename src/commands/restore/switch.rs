@@ -122,7 +122,7 @@ impl ArchivePlan {
             && Created::claim(&earlier.folder.obligations()?, &self.name).is_some()
         {
             return Err(alias_in_use(alias, &self.name).with_hint(format!(
-                "a restart would delete it; point the alias elsewhere first, or keep everything as it is with `elysiactl jobs cancel {}`",
+                "a restart would delete it; back it up and point the alias elsewhere first, or keep the incomplete collection in use with `elysiactl jobs cancel {}`",
                 earlier.state.job
             )));
         }

@@ -150,6 +150,10 @@ impl Scene<'_> {
             None if self.overview.is_none() => {
                 Finding::note("destination", format!("`{place}` does not exist"))
             }
+            None if self.request.is_narrowed => Finding::note(
+                "destination",
+                format!("`{place}` has no complete archive of the named collections"),
+            ),
             None => Finding::note("destination", format!("`{place}` has no complete archive")),
         }];
         let Some(stock) = self.overview.map(|it| &it.stock) else {

@@ -45,7 +45,12 @@ impl LocalState {
             let is_running = state.is_run_locked(&run.id)?;
             if is_running || run.status(&listed) == RunStatus::Unfinished {
                 let names = Vec::from_iter(run.collections.iter().map(String::as_str));
-                self.add_unfinished(&run.id, &run.kind.to_string(), &names, is_running);
+                let own = run
+                    .members(&listed)
+                    .next()
+                    .map(|it| it.spec.identity.noun());
+                let noun = own.unwrap_or_else(|| run.kind.to_string());
+                self.add_unfinished(&run.id, &noun, &names, is_running);
                 reported.insert(run.id.to_string(), is_running);
             }
         }
