@@ -103,6 +103,8 @@ fn only_a_command_that_continues_the_job_takes_it_from_a_living_process() {
     let Ok(first) = site.suspend_at(&words, 120) else {
         panic!("it has ended");
     };
+    // The uploads that the suspended process has already sent end while the store answers this listing.
+    assert!(site.unfinished().is_some());
     let before = site.bucket();
     assert_says(&site.run(&words).with(11), "is in use by process");
     site.run(&format!("{words} --resume --skip-vectors"))
