@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use crate::archive::Archive;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
-use crate::commands::live::server::ServerHandle;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Member};
 use crate::journal::JobFolder;
@@ -160,8 +159,8 @@ async fn is_stuck(
             Err(error) => tries.pause(error).await?,
         }
     }
-    ServerHandle::new(policy, client)
-        .has_object(name, key)
+    policy
+        .run("find an object", || client.has_object(name, key))
         .await
 }
 
