@@ -4,7 +4,7 @@
 //! are complete, the archive is sealed and published. Until then it has a hidden name; a published archive is never
 //! changed.
 //!
-//! Reading: [`Archive::open`] checks the header and the table of contents and provides an [`ArchiveSource`]; [`verify`]
+//! Reading: [`Archive::open`] checks the header and the table of contents and provides an [`ArchiveSource`]; `verify`
 //! reads every byte. Documents of other programs can be read, but not written. This module knows neither servers nor
 //! journals.
 //!

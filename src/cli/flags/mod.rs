@@ -247,7 +247,7 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
     }
 }
 
-/// "usage: elysiactl col show [OPTIONS] <NAME>..."
+/// Such as `usage: elysiactl col show [OPTIONS] <NAME>...`.
 fn usage_line(error: &clap::Error) -> String {
     let usage = context(error, ContextKind::Usage);
     // clap adds the flag that it would suggest.
