@@ -217,10 +217,13 @@ pub(super) fn parse(
     words: Vec<OsString>,
     environment: &Environment,
 ) -> Result<Layered, Refusal> {
-    let read = |words: &[OsString]| command.clone().try_get_matches_from(words);
-    let typed = read(&words).map_err(|error| refusal(&error))?;
+    // Parsing builds only the chosen command. `Command::build` would build all of them, which costs more than a small job.
+    let mut built = command.clone();
+    let typed = built
+        .try_get_matches_from_mut(&words)
+        .map_err(|error| refusal(&error))?;
     environment.check().map_err(Refusal::Usage)?;
-    let (added, variables) = additions(command, &typed, environment).map_err(Refusal::Usage)?;
+    let (added, variables) = additions(&built, &typed, environment).map_err(Refusal::Usage)?;
     if added.is_empty() {
         return Ok(Layered {
             matches: typed,
@@ -234,7 +237,9 @@ pub(super) fn parse(
         .unwrap_or(words.len());
     let (flags, names) = words.split_at(end);
     let all: Vec<OsString> = [flags, &added, names].concat();
-    let matches = read(&all).map_err(|error| with_variables(&error, &variables))?;
+    let matches = built
+        .try_get_matches_from(all)
+        .map_err(|error| with_variables(&error, &variables))?;
     Ok(Layered { matches, variables })
 }
 
@@ -254,14 +259,13 @@ fn with_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> 
 
 type Additions = (Vec<OsString>, BTreeMap<String, String>);
 
+/// `command` must have parsed `typed`, because only then does the chosen command have the global flags.
 fn additions(
     command: &Command,
     typed: &ArgMatches,
     environment: &Environment,
 ) -> Result<Additions, Error> {
-    let mut command = command.clone();
-    command.build();
-    let (leaf, matches) = leaf(&command, typed);
+    let (leaf, matches) = leaf(command, typed);
     let below = std::iter::successors(typed.subcommand(), |(_, below)| below.subcommand());
     let path: Vec<&str> = below.map(|(name, _)| name).collect();
     let is_typed =
