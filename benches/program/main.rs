@@ -1,6 +1,6 @@
 //! What a server can give and take, and how much of that this program uses, measured side by side.
 //!
-//! `cargo run --release --example bench -- --url http://localhost:8080 --grpc http://localhost:50051` makes its own
+//! `cargo run --release -p benches --example bench -- --url http://localhost:8080 --grpc http://localhost:50051` makes its own
 //! collections (`Bench…`, deleted at the end), measures clients that do as little as possible (the ceilings) and this
 //! program's own jobs in turn, several rounds, each in a process of its own, and prints a table of ratios. Without an address
 //! it starts the sandbox. Quote ratios: client and server share the machine.
