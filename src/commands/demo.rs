@@ -56,11 +56,19 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
     clear_and_restore(&stage, &sandbox, &archive, say).await?;
     compare_with_copy(&sandbox, say)?;
     sandbox.stop().await;
-    say(&format!(
-        "nothing is missing; the demo took {:.1} s",
-        began.elapsed().as_secs_f64()
-    ));
+    say(&with_duration("nothing is missing", "the demo", began));
     Ok(())
+}
+
+/// Adds how long `step` took. A debug build adds nothing, because its speed is not that of the installed program.
+fn with_duration(result: &str, step: &str, began: Instant) -> String {
+    if cfg!(debug_assertions) {
+        return result.to_owned();
+    }
+    format!(
+        "{result}; {step} took {:.1} s",
+        began.elapsed().as_secs_f64()
+    )
 }
 
 fn program() -> Result<PathBuf> {
@@ -416,10 +424,8 @@ async fn clear_and_restore(
             "the cleared collection is not empty",
         ));
     }
-    say(&format!(
-        "clear: `{COLLECTION}` is empty and has the same definition; {:.1} s",
-        began.elapsed().as_secs_f64()
-    ));
+    let result = format!("clear: `{COLLECTION}` is empty and has the same definition");
+    say(&with_duration(&result, "that", began));
     stage
         .succeed(&[
             "col",

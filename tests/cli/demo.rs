@@ -5,8 +5,14 @@ use support::program::World;
 #[test]
 fn the_demonstration_kills_a_backup_resumes_it_and_compares_the_result() {
     let world = World::with(0);
+    // A debug build takes this number by default.
+    let objects = if cfg!(debug_assertions) {
+        ""
+    } else {
+        "--objects 10000"
+    };
     let ended = world
-        .run("demo --objects 10000 --keep kept --color never")
+        .run(&format!("demo {objects} --keep kept --color never"))
         .with(0);
     let said = |words: &str| ended.stdout.matches(words).count();
     assert_eq!(said("killed (SIGKILL)"), 2, "{}", ended.stdout);
@@ -16,6 +22,7 @@ fn the_demonstration_kills_a_backup_resumes_it_and_compares_the_result() {
     assert_eq!(said("stored and not indexed"), 1, "{}", ended.stdout);
     assert_eq!(said("find 10,000 of 10,000"), 1, "{}", ended.stdout);
     assert!(ended.stdout.contains("nothing is missing"));
+    assert_eq!(said(" took ") == 0, cfg!(debug_assertions), "{ended:#?}");
     // The demonstration starts its own server, and keeps the backups that it was asked to keep.
     assert_eq!(world.writes(), Vec::<String>::new());
     assert_eq!(world.archives("kept/backups").len(), 1);

@@ -43,7 +43,7 @@ pub struct SandboxArgs {
 /// `demo`.
 #[derive(Args, Clone, Debug)]
 pub struct DemoArgs {
-    /// Objects in the sample collection
+    /// Objects in the sample collection; a debug build halves the default
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     pub objects: usize,
     /// Keep the archive and the reports in this folder [default: a temporary folder, deleted at the end]

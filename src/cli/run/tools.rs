@@ -98,8 +98,17 @@ fn temporary_folder() -> PathBuf {
     std::env::temp_dir().join(name)
 }
 
+/// With fewer objects, the backup of the demo could end before it is killed.
+const FEWEST_DEMO_OBJECTS: usize = 10_000;
+
 pub(super) async fn demo(run: &Run, args: &DemoArgs) -> Result<Done> {
-    if args.objects < 10_000 {
+    // A debug build is much slower, so by default it takes as few objects as it can.
+    let objects = if cfg!(debug_assertions) && run.line.given("objects").is_none() {
+        FEWEST_DEMO_OBJECTS
+    } else {
+        args.objects
+    };
+    if objects < FEWEST_DEMO_OBJECTS {
         return Err(Error::new(
             Kind::Usage,
             "the demo needs at least 10,000 objects, so that the backup is long enough to be killed",
@@ -121,7 +130,7 @@ pub(super) async fn demo(run: &Run, args: &DemoArgs) -> Result<Done> {
             .screen
             .data_of("text", || line.to_owned(), json!({"text": line}));
     };
-    let outcome = commands::demo(args.objects, &folder, &say).await;
+    let outcome = commands::demo(objects, &folder, &say).await;
     if !is_kept {
         std::fs::remove_dir_all(&folder)
             .doing(|| format!("cannot remove `{}`", folder.display()))?;
