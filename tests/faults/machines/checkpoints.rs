@@ -10,10 +10,10 @@ use support::program::{Running, start};
 use super::site::{ARCHIVES, CHECKPOINT, Site};
 use super::*;
 
-/// Kills the command at one request after the other, until it finishes first, and finishes it by its id.
-fn sweep(site: &Site, words: &str, offset: usize, prepare: impl Fn(), check: impl Fn()) {
+/// Kills the command at each request of a sample, until it finishes first, and finishes it by its id.
+fn sweep(site: &Site, words: &str, latest_start: usize, prepare: impl Fn(), check: impl Fn()) {
     let words = format!("{words} {CHECKPOINT} --resume");
-    for (done, request) in points(89, offset * 4).enumerate() {
+    for (done, request) in points(89, latest_start).enumerate() {
         prepare();
         let first = site.run_until(&words, request, Signal::KILL);
         if first.code.is_some() {
@@ -45,7 +45,7 @@ fn a_backup_with_inactive_tenants_continues_on_any_machine() {
         assert!(!site.archives().is_empty());
         assert_eq!(site.world.store().tenants(ARTICLE)["b"], Activity::Cold);
     };
-    sweep(&site, &words, 3, || site.empty_bucket(), check);
+    sweep(&site, &words, 12, || site.empty_bucket(), check);
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn an_encrypted_differential_continues_on_any_machine() {
         assert_eq!(site.digest(&last, "--decrypt-with a.key"), expected);
         site.delete(last.strip_prefix("s3://backups/").unwrap());
     };
-    sweep(&site, &words, 5, || site.delete("jobs"), check);
+    sweep(&site, &words, 20, || site.delete("jobs"), check);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_restore_with_references_continues_on_any_machine() {
         assert_eq!(store.tenants(ARTICLE), source.store().tenants(ARTICLE));
     };
     let words = format!("col restore {} --batch-size 9", archive.display());
-    sweep(&site, &words, 7, prepare, check);
+    sweep(&site, &words, 28, prepare, check);
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_copy_that_blocks_writes_continues_on_any_machine() {
         assert_eq!(store.read_only_shards(ARTICLE), [""; 0]);
     };
     let words = "col copy Article Copy --batch-size 10 --catch-up --block-writes --force";
-    sweep(&site, words, 9, prepare, check);
+    sweep(&site, words, 36, prepare, check);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_clear_continues_on_any_machine_by_either_method() {
     };
     for method in ["by-id", "recreate"] {
         let words = format!("col clear Article --force --method {method} --batch-size 10");
-        sweep(&site, &words, 11, prepare, check);
+        sweep(&site, &words, 44, prepare, check);
     }
 }
 

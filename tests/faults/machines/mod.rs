@@ -12,13 +12,9 @@ mod site;
 use elysiactl::sandbox::{Activity, Dumped, Object, Settings, Store, sample_definition};
 use serde_json::{Value, json};
 use support::program::{Ended, World};
+use support::sample::points;
 
 const ARTICLE: &str = "Article";
-
-/// The numbers of the requests at which a sweep interrupts a job: all, or a sample that `offset` moves.
-fn points(step: usize, offset: usize) -> impl Iterator<Item = usize> {
-    (support::sample::size(offset, 1)..).step_by(support::sample::size(step, 1))
-}
 
 /// `Article` with three tenants, of which `b` is inactive, and a reference in every fourth object.
 fn shop(objects: usize) -> World {

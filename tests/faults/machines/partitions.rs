@@ -20,10 +20,10 @@ pub fn archive_of(source: &World) -> String {
     archive.display().to_string()
 }
 
-/// Kills the first of two tasks, which plans, and the second, which finishes, at one request after the other.
-fn sweep(site: &Site, words: &str, offset: usize, prepare: impl Fn(), check: impl Fn()) {
+/// Kills the first of two tasks, which plans, and the second, which finishes, at each request of a sample.
+fn sweep(site: &Site, words: &str, latest_start: usize, prepare: impl Fn(), check: impl Fn()) {
     for killed in 0..2 {
-        for (done, request) in points(131, offset * 2).enumerate() {
+        for (done, request) in points(131, latest_start).enumerate() {
             prepare();
             let mut was_killed = false;
             for index in 0..2 {
@@ -62,7 +62,7 @@ fn a_backup_is_one_archive_wherever_a_task_is_killed() {
         assert_eq!(site.digest(archive, ""), expected);
         assert_eq!(site.world.store().tenants(ARTICLE)["b"], Activity::Cold);
     };
-    sweep(&site, &words, 13, || site.empty_bucket(), check);
+    sweep(&site, &words, 26, || site.empty_bucket(), check);
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn a_restore_is_one_collection_wherever_a_task_is_killed() {
         assert_eq!(store.tenants(ARTICLE), source.store().tenants(ARTICLE));
     };
     let words = format!("col restore {}", archive_of(&source));
-    sweep(&site, &words, 19, prepare, check);
+    sweep(&site, &words, 38, prepare, check);
 }
 
 /// Runs all tasks at the same time.

@@ -4,6 +4,7 @@
 use elysiactl::journal::StateDir;
 use fastrand::Rng;
 use support::program::Ended;
+use support::sample;
 
 use crate::power::disk::Loss;
 use crate::power::recording::{Fault, Moment, Recording, State};
@@ -124,7 +125,8 @@ impl Trial {
     }
 }
 
-/// Tries `ELYSIACTL_TEST_CUTS` power cuts, and `ELYSIACTL_TEST_FAULTS` faults of each kind or all there are.
+/// Tries a sample of the power cuts and of each kind of fault. `ELYSIACTL_TEST_CUTS` and `ELYSIACTL_TEST_FAULTS` set
+/// the sizes of the samples.
 pub fn campaign(scenario: Scenario) {
     let seed = number("ELYSIACTL_TEST_SEED", 1) as u64;
     let found = failures(scenario, seed).join("\n\n");
@@ -143,11 +145,10 @@ fn failures(scenario: Scenario, seed: u64) -> Vec<String> {
 
     let mut moments: Vec<&Moment> = recording.moments.iter().collect();
     random.shuffle(&mut moments);
-    for moment in moments
-        .iter()
-        .cycle()
-        .take(number("ELYSIACTL_TEST_CUTS", 3))
-    {
+    for moment in moments.iter().cycle().take(number(
+        "ELYSIACTL_TEST_CUTS",
+        sample::size(3, moments.len()),
+    )) {
         match trial.cut(&recording, moment, &mut random.fork()) {
             Ok(made) => cuts += made,
             Err(why) => failures.push(why),
@@ -165,7 +166,10 @@ fn failures(scenario: Scenario, seed: u64) -> Vec<String> {
         ),
     ] {
         random.shuffle(&mut all);
-        for fault in all.into_iter().take(number("ELYSIACTL_TEST_FAULTS", 1)) {
+        for fault in all
+            .into_iter()
+            .take(number("ELYSIACTL_TEST_FAULTS", sample::size(1, usize::MAX)))
+        {
             faults += 1;
             failures.extend(
                 trial

@@ -41,3 +41,12 @@ pub fn of_row<T>(
     let numbered = columns.into_iter().enumerate();
     numbered.filter_map(move |(at, it)| ((at + row) % step == draw(at / step, step)).then_some(it))
 }
+
+/// Rising numbers from 1 on, for a sweep whose end is not known: all of them, or one in `step`. The first is at most
+/// `latest_start`, so that no seed lets a short job finish without an interruption.
+pub fn points(step: usize, latest_start: usize) -> impl Iterator<Item = usize> {
+    let step = size(step, 1);
+    let start = 1 + draw("start", step);
+    let early = (start > latest_start).then(|| 1 + draw("early", latest_start));
+    early.into_iter().chain((start..).step_by(step))
+}
