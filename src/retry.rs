@@ -104,7 +104,7 @@ pub struct Policy {
 impl Default for Policy {
     fn default() -> Self {
         Policy {
-            first_delay: Duration::from_millis(250),
+            first_delay: first_delay_of_tests().unwrap_or(Duration::from_millis(250)),
             longest_delay: Duration::from_secs(30),
             patience: Some(Duration::from_secs(15 * 60)),
             first_contact: None,
@@ -115,6 +115,14 @@ impl Default for Policy {
             observer: Arc::new(|_| ()),
         }
     }
+}
+
+/// The tests shorten the first delay of the programs that they start. A release build ignores the variable.
+fn first_delay_of_tests() -> Option<Duration> {
+    if !cfg!(debug_assertions) {
+        return None;
+    }
+    humantime::parse_duration(&std::env::var("ELYSIACTL_TEST_RETRY_DELAY").ok()?).ok()
 }
 
 impl Policy {

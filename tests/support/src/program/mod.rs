@@ -210,6 +210,8 @@ impl World {
             .env("XDG_STATE_HOME", self.path().join("state"))
             .env("XDG_CONFIG_HOME", self.path().join("config"))
             .env("TMPDIR", self.path())
+            // Only the first delay of a retry is shorter than for users. Leases and time-outs stay real.
+            .env("ELYSIACTL_TEST_RETRY_DELAY", "20ms")
             // A coverage run needs the profile of the child, too.
             .envs(std::env::vars_os().filter(|(name, _)| name == "LLVM_PROFILE_FILE"))
             .env("WEAVIATE_URL", self.sandbox.url())
