@@ -356,6 +356,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "thorough"]
     fn an_archive_in_use_survives_two_prunes_in_every_order_of_their_steps() {
         let now = Timestamp::now();
         // A prune has at most four steps, and a reader has three.

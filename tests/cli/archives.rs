@@ -51,6 +51,7 @@ fn is_refused(world: &World, archive: &str, codes: &[i32], what: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_truncated_archive_is_refused() {
     let (world, archives) = world();
     for archive in archives.iter().filter(|path| path.is_file()) {
@@ -65,6 +66,7 @@ fn a_truncated_archive_is_refused() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_garbled_archive_is_refused() {
     let (world, archives) = world();
     for archive in archives.iter().filter(|path| path.is_file()) {
@@ -85,6 +87,7 @@ fn a_garbled_archive_is_refused() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_folder_that_lacks_a_part_is_refused() {
     let (world, archives) = world();
     let folder = archives.iter().find(|path| path.is_dir()).unwrap();
@@ -221,6 +224,7 @@ fn the_objects_of_a_resealed_archive_are_verified() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn what_is_intact_of_a_damaged_archive_is_saved_and_restored_as_incomplete() {
     let (world, archives) = world();
     for (number, archive) in archives.iter().enumerate() {

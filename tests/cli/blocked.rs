@@ -24,6 +24,7 @@ fn archived(world: &World) -> u64 {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_killed_backup_continues_only_if_writes_were_blocked_all_the_time() {
     for is_restarted in [false, true] {
         let world = World::with(120);
@@ -74,6 +75,7 @@ fn a_clear_archives_what_was_written_after_its_plan() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_that_is_killed_at_any_point_continues_or_can_be_cancelled() {
     for (number, kind, moment) in [
         (1, SHARDS, Moment::After),
@@ -175,6 +177,7 @@ fn a_block_that_was_lost_for_a_while_after_a_restart_is_noticed() {
 
 /// The server refuses the write, but auto-schema adds its new property without an index.
 #[test]
+#[ignore = "thorough"]
 fn a_property_that_is_added_during_the_block_is_named_with_its_cure() {
     let moved = "col copy Article Copy --block-writes";
     for words in [BACKUP, moved] {

@@ -63,6 +63,7 @@ fn says(ended: &Ended, words: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_keeps_the_vectors_that_a_file_lacks_in_equal_objects() {
     let (two, only_a) = (
         two_vectors(&json!({"none": {}})),
@@ -88,6 +89,7 @@ fn a_merge_keeps_the_vectors_that_a_file_lacks_in_equal_objects() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn vectors_of_an_old_model_are_left_to_the_server_or_kept_with_a_warning() {
     let patch =
         |settings: Value| json!({"vectorConfig": {"b": {"vectorizer": {MODULE: settings}}}});
@@ -152,6 +154,7 @@ fn centroids_cost_nothing_and_are_lost_without_references() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn objects_that_the_target_will_delete_are_announced() {
     let rule = json!({"objectTtlConfig": {"enabled": true, "deleteOn": "until", "defaultTtl": 0}});
     for verb in VERBS {
@@ -176,6 +179,7 @@ fn objects_that_the_target_will_delete_are_announced() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_index_of_a_new_type_keeps_its_distance_and_a_shared_compression() {
     let settings = json!({"distance": "dot", "ef": 9, "bq": {"enabled": true}});
     for verb in VERBS {
@@ -194,6 +198,7 @@ fn an_index_of_a_new_type_keeps_its_distance_and_a_shared_compression() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences() {
     let world = restored(&plants(json!({}), &unnamed()));
     let (store, id) = (world.store(), Uuid::from_u128(2001));

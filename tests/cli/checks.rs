@@ -82,6 +82,7 @@ fn holes(world: &World) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
     for transport in ["rest", "grpc"] {
         let world = damaged(50);
@@ -148,6 +149,7 @@ fn a_repair_needs_consent() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_killed_repair_leaves_no_changed_vector_however_it_continues() {
     for (number, moment) in [(1, Moment::After), (3, Moment::Before), (4, Moment::After)] {
         for next in ["resume", "cancel", "--resume", "--restart"] {
@@ -172,6 +174,7 @@ fn a_killed_repair_leaves_no_changed_vector_however_it_continues() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_repair_counts_as_no_restore() {
     let world = damaged(10);
     world.run_killed(REPAIR, 1, PATCH, Moment::Before);
@@ -224,6 +227,7 @@ fn a_check_that_may_not_search_is_incomplete() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn inactive_tenants_are_named_and_only_a_repair_activates_them() {
     let world = with_tenants();
     world.store().set_activity("Article", "b", Activity::Cold);
@@ -242,6 +246,7 @@ fn inactive_tenants_are_named_and_only_a_repair_activates_them() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_closes_during_the_check_is_a_note() {
     // The searches are given up after some tries, or when the time is over.
     for (is_deleted, time) in [(false, "2s"), (true, "15m")] {
@@ -285,6 +290,7 @@ fn with_standby() -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_repaired_standby_is_still_a_standby() {
     for elsewhere in ["", " --state-dir other"] {
         let world = with_standby();
@@ -302,6 +308,7 @@ fn a_repaired_standby_is_still_a_standby() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_repair_does_not_hide_a_write_to_a_standby() {
     let world = with_standby();
     change_first(&world, "Spare", retitle);

@@ -5,6 +5,7 @@ use support::program::words::named;
 use support::program::{Moment, World, start};
 
 #[test]
+#[ignore = "thorough"]
 fn help_of_every_command_has_an_example_before_its_flags() {
     let world = World::with(0);
     for command in [
@@ -58,6 +59,7 @@ fn help_of_every_command_has_an_example_before_its_flags() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn collections_are_listed_shown_created_and_removed() {
     let world = World::with(1250);
     let mut tenants = sample_definition("Tenanted");
@@ -169,6 +171,7 @@ fn a_count_without_inactive_tenants_has_a_mark() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_are_listed_shown_cancelled_and_pruned() {
     let world = World::with(230);
     let words = "col backup Article -o out --batch-size 40 --workers 1";
@@ -211,6 +214,7 @@ fn jobs_are_listed_shown_cancelled_and_pruned() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn cancelling_a_restore_keeps_its_collection_by_default() {
     for (flags, left) in [("", 2), ("--remove-target --force", 1)] {
         let world = World::with(230);
@@ -328,6 +332,7 @@ fn health_names_a_node_that_the_server_no_longer_lists() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn health_names_the_check_that_gets_no_answer() {
     let world = World::with(0);
     let rule = Rule::new("GET", "/v1/nodes", When::Always, Fault::Stall(None));

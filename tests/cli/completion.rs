@@ -39,6 +39,7 @@ fn offered(world: &World, line: &str, variables: &[(&str, &str)]) -> Vec<String>
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tab_offers_commands_flags_collections_jobs_and_archives() {
     let world = World::with(230);
     world.store().fill("Author", 1, 4, 1);

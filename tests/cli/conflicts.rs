@@ -33,6 +33,7 @@ fn killed_restore() -> (World, String) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_unfinished_job_exits_8_and_can_be_resumed_or_restarted() {
     let world = killed();
     let ended = world.run(BACKUP).with(8);
@@ -111,6 +112,7 @@ fn a_resume_with_other_settings_exits_8_with_a_table_of_the_differences() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resume_with_another_archive_exits_8() {
     let (world, words) = killed_restore();
     let archive = words.split(' ').nth(2).unwrap();
@@ -168,6 +170,7 @@ fn garble(folder: &Path) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_missing_or_damaged_journal_exits_9_and_a_restart_works() {
     for is_deleted in [true, false] {
         let world = killed();
@@ -342,6 +345,7 @@ fn a_collection_that_another_program_creates_during_a_clear_is_never_deleted() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_user_can_keep_a_collection_that_another_program_created_during_a_clear() {
     for (words, left) in [
         ("jobs cancel JOB --moved", 4),

@@ -18,6 +18,7 @@ const READING_COMMANDS: [&str; 5] = [
 ];
 
 #[test]
+#[ignore = "thorough"]
 fn commands_that_only_read_report_a_missing_server_within_seconds() {
     let world = World::with(3);
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -57,6 +58,7 @@ fn a_job_waits_for_a_server_that_is_still_starting() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_retries_for_the_whole_retry_period() {
     let world = World::with(3);
     world.sandbox.refuse_connections(Duration::from_secs(3600));

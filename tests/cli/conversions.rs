@@ -31,6 +31,7 @@ fn property(name: &str, kind: &str) -> Value {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_move_into_other_types_and_a_named_vector_switches_the_alias() {
     let world = world(
         &json!({"class": "Old", "properties": [property("doc", "uuid"), property("chunk", "number")]}),
@@ -50,6 +51,7 @@ fn a_move_into_other_types_and_a_named_vector_switches_the_alias() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_leaves_out_expired_objects_and_counts_them() {
     let lifetime =
         json!({"enabled": true, "deleteOn": "ends", "defaultTtl": 0, "filterExpiredObjects": true});
@@ -81,6 +83,7 @@ fn assert_is_tenant(world: &World, collection: &str, tenant: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn collections_and_archives_become_tenants_also_after_a_kill() {
     let world = World::with(120);
     world.store().fill("Other", 50, 4, 2);
@@ -120,6 +123,7 @@ fn collections_and_archives_become_tenants_also_after_a_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_move_into_a_new_tenant_follows_every_change_and_leaves_other_tenants_alone() {
     let world = World::with(60);
     world.store().fill("Other", 20, 4, 2);

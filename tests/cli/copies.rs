@@ -37,6 +37,7 @@ fn with_tenants() -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_under_another_name_is_equal() {
     let world = World::with(120);
     world.store().add_alias("News", "Article");
@@ -47,6 +48,7 @@ fn a_copy_under_another_name_is_equal() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_on_another_server_has_the_same_tenants_states_and_aliases() {
     let (world, other) = (with_tenants(), empty());
     world.store().add_alias("News", "Article");
@@ -66,6 +68,7 @@ fn a_copy_on_another_server_has_the_same_tenants_states_and_aliases() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_killed_copy_continues_and_repeats_at_most_one_batch() {
     for moment in [Moment::Before, Moment::After] {
         let (world, other) = (World::with(120), empty());
@@ -90,6 +93,7 @@ fn a_killed_copy_continues_and_repeats_at_most_one_batch() {
 
 /// Until the first batch is committed, nothing identifies a collection with tenants.
 #[test]
+#[ignore = "thorough"]
 fn a_copy_killed_before_or_after_its_first_write_continues() {
     for (kind, moment) in [
         (("POST", "/v1/schema"), Moment::Before),
@@ -113,6 +117,7 @@ fn a_copy_killed_before_or_after_its_first_write_continues() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn changes_of_the_source_during_the_copy_are_counted() {
     let (world, other) = (World::with(120), empty());
     let store = world.store().clone();
@@ -128,6 +133,7 @@ fn changes_of_the_source_during_the_copy_are_counted() {
 
 /// Each way to continue or to end a job whose source or target was deleted and re-created in the meantime.
 #[test]
+#[ignore = "thorough"]
 fn another_source_or_target_with_the_same_name_is_never_taken_for_that_of_the_job() {
     // The last number is the exit code for another source, the one before it for another target.
     for (way, target_code, source_code) in [
@@ -162,6 +168,7 @@ fn another_source_or_target_with_the_same_name_is_never_taken_for_that_of_the_jo
 
 /// An object that is deleted before its batch is repeated is missing in neither collection.
 #[test]
+#[ignore = "thorough"]
 fn an_object_deleted_before_its_batch_is_repeated_is_no_loss() {
     let (world, other) = (World::with(60), empty());
     let words = to(&other, "--workers 1 --resume");
@@ -180,6 +187,7 @@ fn an_object_deleted_before_its_batch_is_repeated_is_no_loss() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn copies_that_cannot_work_are_refused_before_anything_is_written() {
     let (world, other) = (World::with(10), World::with(10));
     let itself = to(&world, "--merge --force").replace("127.0.0.1", "localhost");
@@ -219,6 +227,7 @@ fn a_merge_into_the_source_under_another_address_is_refused() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_into_an_earlier_copy_with_tenants_is_allowed() {
     let (world, other) = (with_tenants(), empty());
     let ended = world.run(&to(&other, "--skip-inactive")).with(0);
@@ -230,6 +239,7 @@ fn a_merge_into_an_earlier_copy_with_tenants_is_allowed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn references_lead_to_the_new_name_or_to_a_collection_at_the_target() {
     let (world, other) = (empty(), empty());
     world.store().fill("Author", 5, 4, 1);
@@ -328,6 +338,7 @@ fn copy_of_busy_source(rest: &str) -> (World, World, Ended) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn changes_of_the_source_are_followed_with_catch_up() {
     let (world, other, ended) = copy_of_busy_source("--catch-up --switch-alias Current");
     let ended = ended.with(0);
@@ -337,6 +348,7 @@ fn changes_of_the_source_are_followed_with_catch_up() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_incomplete_copy_does_not_change_the_alias() {
     let (_world, other, ended) = copy_of_busy_source("--switch-alias Current");
     let ended = ended.with(3);
@@ -358,6 +370,7 @@ fn an_alias_is_moved_to_the_copy() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_change_at_either_end_is_noticed_although_the_counts_are_equal() {
     for (method, name, code, words) in [
         ("PUT", "Article", 3, "not up to date in the target: 1"),

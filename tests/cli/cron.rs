@@ -44,6 +44,7 @@ fn run_as_cron(init: &Ended) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_line_keeps_the_links_by_which_the_program_was_started() {
     let world = World::with(3);
     install(&world);

@@ -3,6 +3,7 @@
 use support::program::World;
 
 #[test]
+#[ignore = "thorough"]
 fn the_demonstration_kills_a_backup_resumes_it_and_compares_the_result() {
     let world = World::with(0);
     // A debug build takes this number by default.

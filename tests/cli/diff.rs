@@ -119,6 +119,7 @@ fn invalid_sides_are_refused_and_missing_ones_are_not_found() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_verification_against_the_live_collection_exits_0_or_13() {
     let world = World::with(120);
     let path = world
@@ -189,6 +190,7 @@ fn diff_without_environment(world: &World, words: &str) -> support::program::End
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_profile_before_a_collection_selects_its_server_whatever_url_contains() {
     let (world, other) = profiled();
     let (url, url_of_other) = (world.sandbox.url(), other.sandbox.url());

@@ -199,6 +199,7 @@ fn the_dry_run_of_a_merge_into_inactive_tenants_ends_like_the_real_run() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_plan_of_a_restore_lists_the_tenants_that_it_creates() {
     let world = rented();
     let whole = world.run("col backup Rented -o whole").with(0).path();
@@ -256,6 +257,7 @@ fn an_empty_list_of_tenants_does_not_mean_all_tenants() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_dry_run_ends_with_8_if_an_unfinished_job_exists() {
     let world = World::with(230);
     let killed = |words: &str, kind: (&str, &str), number: u64| {

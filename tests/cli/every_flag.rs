@@ -352,6 +352,7 @@ fn every_flag_has_a_case_or_a_reason() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_shared_flags_are_resumed() {
     walk("backup", &[("Article -o out", SHARED)]);
     for words in [
@@ -367,21 +368,25 @@ fn the_shared_flags_are_resumed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_flags_of_a_backup_are_resumed() {
     walk("backup", BACKUP);
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_flags_of_a_restore_are_resumed() {
     walk("restore", RESTORE);
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_flags_of_a_copy_are_resumed() {
     walk("copy", COPY);
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_flags_of_a_clear_are_resumed() {
     walk("clear", CLEAR);
 }

@@ -169,6 +169,7 @@ const ROWS: [Row; 19] = [
 ];
 
 #[test]
+#[ignore = "thorough"]
 fn every_exit_code_is_reached_with_its_error_text() {
     for row in ROWS {
         let (world, ended) = (row.reach)();

@@ -118,6 +118,7 @@ fn the_class_of_objects_counts_before_the_name_of_their_list() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_document_with_several_collections_is_restored_whole() {
     let ([moss, fern, reed], schema) = plants();
     let bare = |it: &Value| json!({"id": it["id"], "properties": it["properties"]});
@@ -175,6 +176,7 @@ fn an_object_without_a_known_collection_is_not_passed_over() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_vector_that_is_given_twice_is_stored_once() {
     let vectors = json!({"default": [1.0, 0.0]});
     for definition in [with_named_vector(&json!({})), class("Herb", "int")] {
@@ -244,6 +246,7 @@ fn tables_in_subfolders_beside_metadata_are_restored() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn cells_that_are_read_as_empty_are_counted() {
     let rows = (1..)
         .zip(["7", "n/a", "", "NaN"])

@@ -16,6 +16,7 @@ fn time(value: &Value) -> Timestamp {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn collections_with_names_as_long_as_the_server_allows_are_backed_up_and_restored() {
     for length in [180, 181, 210, 230, 255] {
         for flags in ["", "--format jsonl", "--schema-only"] {
@@ -86,6 +87,7 @@ fn archives_of_the_same_second_are_numbered_and_have_true_times() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_header_has_the_batch_size_and_no_padding() {
     for (objects, flags, size) in [
         (25, "", 100),
@@ -127,6 +129,7 @@ fn resealing_a_file_in_the_current_folder_leaves_no_other_file() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_destination_and_its_files_are_private_and_links_are_not_followed() {
     let world = World::with(25);
     let victim = world.path().join("victim");
@@ -191,6 +194,7 @@ fn messages_about_a_job_contain_its_id_once() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn prune_lists_the_jobs_that_it_cannot_read_and_removes_the_others() {
     let world = World::with(25);
     for _ in 0..5 {
@@ -231,6 +235,7 @@ fn prune_lists_the_jobs_that_it_cannot_read_and_removes_the_others() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_demo_works_in_a_private_folder_with_a_random_name() {
     let world = World::with(0);
     let running = world.start("demo --objects 10000 --color never");

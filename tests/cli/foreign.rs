@@ -254,6 +254,7 @@ fn judge(row: &Row, world: &World, ended: &Ended) -> Result<(), String> {
 
 #[test]
 #[cfg_attr(without_shared, ignore = "needs ../shared")]
+#[cfg_attr(not(without_shared), ignore = "thorough")]
 fn every_shape_that_people_have_is_restored_whole_or_refused_by_name() {
     let folder = inputs();
     let mut wrong = Vec::new();
@@ -286,6 +287,7 @@ fn bits(vector: &Value) -> Vec<u32> {
 /// The server's own export has neither definitions nor states of tenants.
 #[test]
 #[cfg_attr(without_shared, ignore = "needs ../shared")]
+#[cfg_attr(not(without_shared), ignore = "thorough")]
 fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
     let inputs = inputs();
     let export = inputs.join("../server/export-1.40");
@@ -354,6 +356,7 @@ fn definitions_are_created_in_any_shape_and_with_all_settings() {
 /// Auto-schema would guess a data type for values that the collection does not define, for good.
 #[test]
 #[cfg_attr(without_shared, ignore = "needs ../shared")]
+#[cfg_attr(not(without_shared), ignore = "thorough")]
 fn a_merge_never_lets_the_server_guess_a_property() {
     let inputs = inputs();
     let inputs = inputs.display();

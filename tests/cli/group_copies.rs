@@ -99,6 +99,7 @@ fn report(world: &World) -> Value {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_cycle_is_copied_to_another_server() {
     let (world, other) = (library(), empty());
     let words = format!("col copy Book --to {} --resume", other.sandbox.url());
@@ -125,6 +126,7 @@ fn a_cycle_is_copied_to_another_server() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_killed_group_continues_by_its_id() {
     let create = ("POST", "/v1/schema");
     for (number, kind) in [
@@ -171,6 +173,7 @@ fn a_refused_collection_stops_only_those_that_refer_to_it() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn new_objects_that_refer_to_each_other_are_followed() {
     // Before the references are written, and right before writes are blocked.
     for (number, kind) in [(6, BATCH), (1, ("PUT", "/v1/schema/Author/shards/"))] {
@@ -190,6 +193,7 @@ fn new_objects_that_refer_to_each_other_are_followed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_new_property_is_followed_or_reported() {
     for (flags, used, code) in [("--catch-up", 8, 0), (MOVE, 8, 0), ("", 0, 0), ("", 8, 3)] {
         let world = library();
@@ -208,6 +212,7 @@ fn a_new_property_is_followed_or_reported() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_crash_between_two_aliases_loses_no_write_to_either_end() {
     let world = library();
     world.store().add_alias("Authors", "Author");
@@ -249,6 +254,7 @@ fn unclear_names_are_refused_before_anything_is_written() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_pattern_does_not_match_the_targets_of_its_first_run() {
     let world = library();
     let words = COPY.replace("Book Author", "* --resume");

@@ -46,6 +46,7 @@ fn collections(world: &World, folder: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn collections_are_chosen_by_name_by_pattern_and_by_what_they_refer_to() {
     let world = world();
     for (number, (words, expected)) in [
@@ -71,6 +72,7 @@ fn collections_are_chosen_by_name_by_pattern_and_by_what_they_refer_to() {
 /// Each object takes a request of its own. If some of them always fail, the others are not sent again, and the delays
 /// do not grow.
 #[test]
+#[ignore = "thorough"]
 fn references_are_written_although_every_third_request_fails() {
     let world = world();
     let archive = world.run("col backup Article -o out").with(0).path();
@@ -98,6 +100,7 @@ fn references_are_written_although_every_third_request_fails() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_of_several_collections_is_resumed_by_any_command_that_names_them() {
     for words in ["Author Article", "Article", "--all"] {
         let world = World::with(230);
@@ -127,6 +130,7 @@ fn a_backup_of_several_collections_is_resumed_by_any_command_that_names_them() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn without_references_a_collection_is_restored_alone() {
     let world = world();
     let archive = world.run("col backup Article -o out").with(0).path();
@@ -190,6 +194,7 @@ fn flip(path: &Path) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_damaged_archive_stops_only_the_collections_that_refer_to_it() {
     let world = world();
     world.run("col backup --all -o out").with(0);
@@ -242,6 +247,7 @@ fn without_references() -> (World, String) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn kept_objects_that_lack_their_references_are_reported_and_can_be_completed() {
     for policy in ["skip", "newer"] {
         let (world, merge) = without_references();
@@ -257,6 +263,7 @@ fn kept_objects_that_lack_their_references_are_reported_and_can_be_completed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn overwriting_adds_missing_references_and_removes_others() {
     let (world, merge) = without_references();
     let bare = world.run("col backup Copy -o bare").with(0).path();
@@ -270,6 +277,7 @@ fn overwriting_adds_missing_references_and_removes_others() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() {
     let world = World::over(Settings::default(), Store::new());
     let create = |name: &str, is_automatic: bool| {
@@ -316,6 +324,7 @@ fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() 
 }
 
 #[test]
+#[ignore = "thorough"]
 fn cancelling_a_group_removes_no_protected_collection() {
     let world = world();
     world.run("col backup City Draft -o out").with(0);
@@ -353,6 +362,7 @@ fn parallel_backups_do_not_wait_for_each_other_and_are_reported_apart() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_unreadable_archive_is_never_left_out_without_an_error() {
     let world = world();
     let author = world.run("col backup Author -o out").with(0).path();
@@ -374,6 +384,7 @@ fn an_unreadable_archive_is_never_left_out_without_an_error() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_with_another_data_type_is_refused_before_any_collection_is_created() {
     let world = world();
     world.run("col backup City Draft -o out").with(0);

@@ -7,6 +7,7 @@ const COPY: &str = "col copy Article Copy --batch-size 20 --workers 1";
 const MERGE: &str = "col copy Other Copy --merge --force";
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_into_the_target_of_an_unfinished_job_is_refused_until_that_is_cancelled() {
     for flags in ["", "--merge --force"] {
         let world = World::with(120);
@@ -29,6 +30,7 @@ fn a_merge_into_the_target_of_an_unfinished_job_is_refused_until_that_is_cancell
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_beside_an_unfinished_merge_is_allowed_with_a_warning() {
     let world = World::with(120);
     world.store().fill("Other", 10, 4, 2);
@@ -54,6 +56,7 @@ fn an_unfinished_job_does_not_protect_another_collection_with_the_name_of_its_ta
 }
 
 #[test]
+#[ignore = "thorough"]
 fn reading_a_half_filled_collection_gives_a_warning() {
     let world = World::with(120);
     world.run_killed(COPY, 3, BATCH, Moment::Before);

@@ -124,6 +124,7 @@ fn views(store: &Store, collection: &str) -> BTreeMap<String, u64> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn no_acknowledged_write_is_lost_when_a_busy_collection_moves_and_the_copy_is_killed() {
     let world = World::with(150);
     world.store().add_alias("Current", "Article");
@@ -155,6 +156,7 @@ fn no_acknowledged_write_is_lost_when_a_busy_collection_moves_and_the_copy_is_ki
 
 /// Without another run, `jobs cancel` undoes the block after a kill at each request for it.
 #[test]
+#[ignore = "thorough"]
 fn a_cancelled_copy_allows_writes_again() {
     for (number, moment) in [
         (1, Moment::Before),
@@ -182,6 +184,7 @@ fn a_cancelled_copy_allows_writes_again() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_source_stays_blocked_on_request_until_the_job_is_cancelled() {
     let world = World::with(40);
     let ended = world
@@ -245,6 +248,7 @@ fn writes_after_a_restart_of_the_server_are_copied_by_another_pass() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tenants_that_are_created_and_deleted_while_writes_are_blocked_are_followed() {
     let world = World::over(Settings::default(), Store::new());
     let mut definition = sample_definition("Article");
@@ -325,6 +329,7 @@ fn an_old_server_that_loses_batches_needs_a_confirmation() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_target_that_applications_use_is_neither_deleted_nor_overwritten() {
     let world = World::with(30);
     world.store().add_alias("Current", "Article");
@@ -371,6 +376,7 @@ fn an_alias_of_a_third_collection_needs_a_confirmation() {
 
 /// A slow machine makes the measured time only longer.
 #[test]
+#[ignore = "thorough"]
 fn the_source_stays_blocked_for_the_drain_time_after_the_switch_also_after_a_kill() {
     for is_killed in [false, true] {
         let world = World::with(40);
@@ -401,6 +407,7 @@ fn the_source_stays_blocked_for_the_drain_time_after_the_switch_also_after_a_kil
 
 /// A slow machine makes the measured time only longer.
 #[test]
+#[ignore = "thorough"]
 fn the_report_includes_the_time_for_which_a_killed_run_left_writes_blocked() {
     const PAUSE: Duration = Duration::from_millis(300);
     for killed_at in [None, Some(SHARDS), Some(ALIAS)] {

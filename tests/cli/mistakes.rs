@@ -117,6 +117,7 @@ fn a_dry_run_warns_of_what_applications_would_lose() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_wrong_vector_rejects_its_object_and_a_wrong_structure_refuses_the_file() {
     for (text, code, objects) in [
         ("id,t\nID1,\"a\nID2,b\n", 13, 0),
@@ -148,6 +149,7 @@ fn a_wrong_vector_rejects_its_object_and_a_wrong_structure_refuses_the_file() {
 
 #[test]
 #[cfg_attr(without_shared, ignore = "needs ../shared")]
+#[cfg_attr(not(without_shared), ignore = "thorough")]
 fn the_collections_of_an_export_are_renamed_with_their_references() {
     let inputs = inputs();
     let export = inputs.join("../server/export-1.40").display().to_string();
@@ -229,6 +231,7 @@ fn nothing_is_deleted_at_the_address_in_the_environment_if_the_command_names_ano
 }
 
 #[test]
+#[ignore = "thorough"]
 fn backups_of_an_emptied_collection_do_not_push_out_its_last_objects() {
     let world = World::with(5);
     let first = backup(&world, "--verify --tag release");
@@ -273,6 +276,7 @@ fn a_merge_of_an_archive_without_vectors_keeps_the_vectors_of_equal_objects() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_deactivates_only_tenants_that_it_has_created() {
     let world = with_tenants();
     let store = world.store();

@@ -86,6 +86,7 @@ fn names_in(path: &Path) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboards_use() {
     let world = World::with(230).over_rest();
     let id = world.store().dump("Article")[7].id;
@@ -145,6 +146,7 @@ fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboa
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_metrics_file_follows_collections_that_are_refused_or_deleted() {
     let world = World::with(3);
     let mut definition = sample_definition("Refused");
@@ -305,6 +307,7 @@ fn a_hook_gets_the_summary_and_no_secrets() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn no_hook_can_change_the_result_of_a_job() {
     let world = locked(3);
     for (number, (hook, warning)) in [

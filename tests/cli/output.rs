@@ -26,6 +26,7 @@ fn checked_lines(ended: &Ended) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn with_json_every_command_prints_json_lines_and_ends_with_a_summary() {
     let world = World::with(230);
     let archive = world.run("col backup Article -o first").with(0).path();
@@ -72,6 +73,7 @@ fn with_json_every_command_prints_json_lines_and_ends_with_a_summary() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_type_of_line_is_printed_as_the_schema_says() {
     let world = World::with(230);
     let id = world.store().dump("Article")[7].id;
@@ -208,6 +210,7 @@ fn with_json_the_archive_is_in_the_summary_and_rows_have_numbers() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn quiet_prints_only_data_after_a_success_and_everything_after_a_failure() {
     let world = World::with(30);
     let archive = world.run("col backup Article -o first").with(0).path();
@@ -263,6 +266,7 @@ fn a_log_file_is_appended_to_and_has_the_events_of_every_run() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn messages_name_what_happens_and_say_it_once() {
     let world = World::with(5);
     let id = world.store().dump("Article")[3].id.to_string();
@@ -313,6 +317,7 @@ fn a_printed_listing_names_the_destination() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn one_file_of_a_folder_is_not_taken_for_its_archive() {
     let world = World::with(3);
     let archive = world
@@ -346,6 +351,7 @@ fn one_file_of_a_folder_is_not_taken_for_its_archive() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_command_over_many_collections_prints_a_line_for_each_and_a_refusal_once() {
     let world = World::with(0);
     for name in ["A", "B", "C"] {

@@ -43,6 +43,7 @@ fn schema_only_backup_has_the_definition_and_no_objects() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn small_and_large_data_are_backed_up_and_restored_completely() {
     for (objects, flags) in [
         (0, ""),
@@ -128,6 +129,7 @@ fn clear_keeps_the_schema() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn compression_makes_the_archive_smaller_and_other_tools_read_it() {
     let world = World::with(250);
     let size = |flags: &str| {
@@ -159,6 +161,7 @@ fn compression_makes_the_archive_smaller_and_other_tools_read_it() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_run_reads_no_committed_page_again() {
     let world = World::with(1000);
     let words = "col backup Article -o out --batch-size 100 --workers 1 --resume";
@@ -185,6 +188,7 @@ fn a_resumed_run_reads_no_committed_page_again() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_full_cycle_of_1_000_objects_with_the_original_deleted() {
     let world = World::with(1000);
     let (objects, definition) = (

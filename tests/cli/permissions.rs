@@ -47,6 +47,7 @@ fn world(without: &str, pattern: &str) -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_missing_permission_is_found_before_the_first_change() {
     for (words, action) in [
         (MOVE, "update_tenants"),
@@ -71,6 +72,7 @@ fn a_missing_permission_is_found_before_the_first_change() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn only_a_pattern_that_cannot_match_refuses() {
     for (pattern, code) in [("Article", 12), ("(Article|Copy)", 0), (".*", 0)] {
         let words = format!("{MOVE} --api-key-file key");

@@ -28,6 +28,7 @@ fn left(world: &World) -> usize {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_collection_goes_through_a_pipe_and_comes_back() {
     let world = World::with(230);
     for flags in ["", "-z --verify", "--compression zstd", "--compression lz4"] {
@@ -132,6 +133,7 @@ fn errors_about_standard_input_do_not_name_its_copy() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_from_a_pipe_continues_after_a_crash() {
     let world = World::with(230);
     piped(&world, "col backup Article -o -", "piped").with(0);
@@ -187,6 +189,7 @@ const STREAM: &str = "col backup Article -o - --batch-size 50 --workers 1";
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=50");
 
 #[test]
+#[ignore = "thorough"]
 fn objects_reach_the_reader_before_the_collection_is_read() {
     let world = large();
     let output = world.path().join("piped");
@@ -210,6 +213,7 @@ fn objects_reach_the_reader_before_the_collection_is_read() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_streamed_document_has_its_count_at_the_end_and_tells_of_changes() {
     let world = large();
     let store = world.store().clone();
@@ -229,6 +233,7 @@ fn a_streamed_document_has_its_count_at_the_end_and_tells_of_changes() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_changed_byte_and_every_cut_of_a_streamed_document_is_noticed() {
     let world = World::with(2);
     piped(&world, STREAM, "piped").with(0);
@@ -252,6 +257,7 @@ fn every_changed_byte_and_every_cut_of_a_streamed_document_is_noticed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn neither_a_stalled_reader_nor_a_killed_run_keeps_writes_blocked() {
     let world = World::with(400);
     let words = format!("{STREAM} --block-writes");

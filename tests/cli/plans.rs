@@ -157,6 +157,7 @@ fn size_in(plan: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_size_estimate_of_a_dry_run_is_close_to_the_size_of_the_archive() {
     let world = World::with(1250);
     for flags in ["", "-z", "--format jsonl", "--skip-vectors"] {
@@ -208,6 +209,7 @@ fn a_dry_run_with_json_is_a_plan_and_a_summary() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn plans_name_aliases_and_the_backup_before_a_clear() {
     let world = World::with(3);
     let alias = "col copy Article Next --switch-alias Current";

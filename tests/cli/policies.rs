@@ -56,6 +56,7 @@ fn changed(objects: &[Dumped]) -> usize {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn existing_objects_are_overwritten_kept_or_refused_and_counted_by_kind() {
     // The changes in the target are newer than the source.
     for (policy, left, words) in [
@@ -92,6 +93,7 @@ fn existing_objects_are_overwritten_kept_or_refused_and_counted_by_kind() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_conflict_stops_the_job_before_anything_is_written() {
     for (target, _source, command) in restore_and_copy() {
         let command = format!("{command} --merge --force --on-conflict fail");
@@ -106,6 +108,7 @@ fn a_conflict_stops_the_job_before_anything_is_written() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn equal_objects_are_no_conflict() {
     for (_, source, _) in restore_and_copy() {
         let target = World::like(&source.store().snapshot());

@@ -23,6 +23,7 @@ fn world_with(keys: &str) -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_command_finds_the_archives_of_the_profile() {
     let world = world_with(
         "collections = ['A*']\nexclude = 'Aside'\ncluster_label = 'prod'\ndifferential = true\nfull_every = '3d'\nmax_drill_age = '8d'",
@@ -57,6 +58,7 @@ fn every_command_finds_the_archives_of_the_profile() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn retention_holds_only_for_its_own_server_and_destination() {
     let (world, other) = (
         world_with("keep_last = 1\nkeep_tags = ['hold']"),
@@ -90,6 +92,7 @@ fn retention_holds_only_for_its_own_server_and_destination() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_night_keeps_what_every_rule_keeps_and_old_jobs_go() {
     let world = world_with("keep_last = 1\nkeep_within = '9d'\nkeep_jobs = '2d'");
     world.run("col backup").with(0);
@@ -108,6 +111,7 @@ fn a_resumed_night_keeps_what_every_rule_keeps_and_old_jobs_go() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_night_fails_while_the_destination_of_the_profile_is_not_mounted() {
     for mount_point in ["no folder", "empty", "with a placeholder"] {
         let world = world_with("keep_jobs = '1s'");
@@ -156,6 +160,7 @@ fn a_night_fails_while_the_destination_of_the_profile_is_not_mounted() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_destination_starts_over_on_purpose_or_with_a_new_state_directory() {
     let world = world_with("");
     let lose = |folder| std::fs::remove_dir_all(world.at(folder)).unwrap();
@@ -177,6 +182,7 @@ fn a_destination_starts_over_on_purpose_or_with_a_new_state_directory() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_destination_that_was_copied_or_emptied_by_a_prune_is_not_gone() {
     let world = world_with("collections = 'Article'");
     world.run("col backup").with(0);
@@ -286,6 +292,7 @@ fn init_asks_only_at_a_terminal() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn rm_deletes_one_archive_and_none_that_is_protected() {
     let world = world_with("differential = true\nkeep_last = 9\nkeep_tags = 'hold'");
     let [base, held, spare, _, last] = ["a", "hold", "b", "c", "d"].map(|tag| {

@@ -44,6 +44,7 @@ fn the_full_name_confirms_the_plan() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn any_other_answer_changes_nothing() {
     let world = World::with(12);
     for answer in ["yes\n", "y\n", "article\n", "Articl\n", "\n", "\u{4}"] {
@@ -95,6 +96,7 @@ fn without_a_terminal_or_with_no_input_nothing_is_confirmed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn only_a_merge_into_existing_data_asks() {
     let world = World::with(12);
     let archive = world.run("col backup Article -o out").with(0).path();

@@ -49,6 +49,7 @@ fn assert_has_active_tenants(world: &World) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_has_the_active_tenants_and_is_incomplete() {
     for transport in ["rest", "grpc"] {
         let world = read_only();

@@ -213,6 +213,7 @@ fn at(version: &str) -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_older_server_is_read_over_rest_and_never_changed() {
     let (old, new) = (at("1.24.26"), World::new(Settings::default()));
     let calls = old.sandbox.count_calls("");
@@ -290,6 +291,7 @@ fn a_redirect_to_another_server_is_not_followed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn protected_collections_are_refused_with_every_flag() {
     let world = World::with(3);
     for name in ["ELYSIACTL_jobs", "Billing_SYSTEM", "Users"] {
@@ -332,6 +334,7 @@ fn protected_collections_are_refused_with_every_flag() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_full_disk_is_reported_and_the_run_can_be_resumed() {
     let world = World::with(400);
     let small = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("full-{}", std::process::id()));

@@ -35,6 +35,7 @@ fn rejected(world: &World, count: usize) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn rejects_are_sent_again_once_and_nothing_else() {
     let world = World::with(120);
     let job = rejected(&world, 3);
@@ -59,6 +60,7 @@ fn rejects_are_sent_again_once_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_another_program_has_written_since_is_kept_and_counted() {
     for merge in ["", "--merge --force"] {
         let world = World::with(60);
@@ -91,6 +93,7 @@ fn an_object_that_another_program_has_written_since_is_kept_and_counted() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_killed_retry_continues() {
     for moment in [Moment::Before, Moment::After] {
         let world = World::with(100);
@@ -108,6 +111,7 @@ fn a_killed_retry_continues() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn rejects_are_sent_to_no_other_collection() {
     let (world, other) = (World::with(60), World::with(60));
     let job = rejected(&world, 5);
@@ -130,6 +134,7 @@ fn rejects_are_sent_to_no_other_collection() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn references_of_rejected_objects_lead_to_the_new_collections() {
     let world = groups::world();
     world.run("col backup Article Author -o out").with(0);
@@ -184,6 +189,7 @@ fn wrong_uses_are_refused() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_unreadable_object_among_the_first_does_not_stop_a_backup_over_grpc() {
     for at in [0, 7] {
         let world = World::with(60);

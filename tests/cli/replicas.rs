@@ -182,6 +182,7 @@ fn assert_says(ended: &Ended, words: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object() {
     for setup in of_row(0, 2, setups()) {
         for transport in ["rest", "grpc"] {
@@ -201,6 +202,7 @@ fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object()
 }
 
 #[test]
+#[ignore = "thorough"]
 fn objects_that_the_answering_replica_lacks_rule_out_success() {
     for setup in of_row(1, 2, setups()) {
         // As many insertions as deletions: the stale replica has the right number of objects.
@@ -228,6 +230,7 @@ fn objects_that_the_answering_replica_lacks_rule_out_success() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_and_a_copy_wait_for_the_repair_and_read_what_they_have_missed() {
     for setup in of_row(0, 2, setups()) {
         let cluster = Cluster::stale(setup, 7);
@@ -244,6 +247,7 @@ fn a_backup_and_a_copy_wait_for_the_repair_and_read_what_they_have_missed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn replicas_that_movement_has_added_are_compared() {
     let state = json!({"shardingState": {"shards": [{"shard": "s", "replicas": ["node1", "node2", "node3"]}]}});
     let nodes =
@@ -279,6 +283,7 @@ fn replicas_that_movement_has_added_are_compared() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_inactive_tenant_is_not_read_from_a_stale_replica() {
     let cluster = Cluster::stale(
         Setup {
@@ -300,6 +305,7 @@ fn an_inactive_tenant_is_not_read_from_a_stale_replica() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
     for setup in of_row(1, 2, setups()) {
         for (version, is_balanced) in [("1.40.0", true), ("1.32.0", false)] {
@@ -323,6 +329,7 @@ fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
 
 /// An older server would repair a replica with the listed parts of an object only.
 #[test]
+#[ignore = "thorough"]
 fn an_older_server_compares_its_replicas_object_by_object() {
     for (version, by_id) in [
         ("1.37.13", 60),
@@ -376,6 +383,7 @@ fn too_few_addresses_and_those_of_another_cluster_are_refused() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn two_addresses_of_a_stale_node_are_no_majority() {
     let cluster = Cluster::new(USUAL);
     cluster.miss(|store| store.fill("Article", 3, 4, 2));
@@ -397,6 +405,7 @@ fn two_addresses_of_a_stale_node_are_no_majority() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_read_does_not_delete_an_object_that_was_inserted_again() {
     let cluster = Cluster::new(Setup {
         strategy: DELETE_ON_CONFLICT,
@@ -431,6 +440,7 @@ fn a_read_does_not_delete_an_object_that_was_inserted_again() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_read_without_a_proof_is_marked() {
     let cluster = Cluster::new(Setup {
         version: "1.32.0",
@@ -508,6 +518,7 @@ fn what_cannot_be_proven_is_refused_before_any_change() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_move_has_the_writes_that_its_node_missed_while_the_block_arrived() {
     for setup in of_row(0, 2, setups()) {
         let other = if setup.has_tenants {
@@ -543,6 +554,7 @@ fn a_move_has_the_writes_that_its_node_missed_while_the_block_arrived() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_blocked_backup_and_a_blocked_clear_have_those_writes_too() {
     for words in [
         "col backup Article --batch-size 7",
@@ -560,6 +572,7 @@ fn a_blocked_backup_and_a_blocked_clear_have_those_writes_too() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_key_that_may_not_delete_ends_the_block_and_waits_for_the_repair() {
     let cluster = Cluster::new(USUAL);
     let (method, path) = SEARCH_BY_DRY_RUN;
@@ -582,6 +595,7 @@ fn a_key_that_may_not_delete_ends_the_block_and_waits_for_the_repair() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_move_that_is_killed_at_any_request_of_the_block_loses_no_write() {
     let points = [
         (1, BLOCK),
@@ -609,6 +623,7 @@ fn a_move_that_is_killed_at_any_request_of_the_block_loses_no_write() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
     for setup in of_row(1, 2, setups()) {
         for node in [1, STALE] {
@@ -635,6 +650,7 @@ fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_does_not_succeed_while_a_node_is_down() {
     for version in ["1.40.0", "1.32.0"] {
         let cluster = Cluster::new(Setup { version, ..USUAL });
@@ -652,6 +668,7 @@ fn a_restore_does_not_succeed_while_a_node_is_down() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn random_failures_never_make_a_wrong_backup_succeed() {
     for (seed, setup) in (0..).zip(setups()) {
         let cluster = Cluster::stale(
@@ -682,6 +699,7 @@ fn random_failures_never_make_a_wrong_backup_succeed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn one_replica_causes_no_request_about_replicas() {
     let world = World::with(30);
     world
@@ -703,6 +721,7 @@ fn one_replica_causes_no_request_about_replicas() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_update_that_appears_long_after_its_stamp_is_caught_up() {
     for (flags, code) in [("", 3), ("--catch-up", 0), ("--block-writes", 0)] {
         let world = World::with(30);
@@ -726,6 +745,7 @@ fn an_update_that_appears_long_after_its_stamp_is_caught_up() {
 
 /// The listing and the read by id must agree on it, or the last pass is repeated until its time is over.
 #[test]
+#[ignore = "thorough"]
 fn a_move_ends_with_an_update_that_only_one_replica_got_while_the_block_arrived() {
     for deaf in [1, 2] {
         let cluster = Cluster::new(USUAL);
@@ -770,6 +790,7 @@ fn a_short_page_does_not_end_a_tenant_whose_stamps_are_all_listed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_replica_that_refuses_writes_is_missing_if_that_is_allowed() {
     const AT_QUORUM: (&str, &str) = ("POST", "/v1/batch/objects?consistency_level=QUORUM");
     for said in [

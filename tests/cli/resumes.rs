@@ -61,6 +61,7 @@ fn paste(world: &World, ended: &Ended, words: &str) -> Ended {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_printed_command_finishes_all_collections() {
     let world = three_collections();
     let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast";
@@ -90,6 +91,7 @@ fn the_printed_command_finishes_all_collections() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_run_backs_up_again_what_is_too_old_for_tonight() {
     for (hours, archives) in [(11, 3), (13, 4)] {
         let world = three_collections();
@@ -133,6 +135,7 @@ fn the_limits_hold_after_a_resume_unless_others_are_typed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_continues_for_as_long_as_its_first_command_has_allowed() {
     for (more, continues) in [("", true), ("--resume-within 1d", false)] {
         let world = World::with(200);
@@ -150,6 +153,7 @@ fn a_job_continues_for_as_long_as_its_first_command_has_allowed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_that_starts_over_is_verified_before_it_prunes() {
     let world = World::with(200);
     let old = world.run(BACKUP).with(0).path();
@@ -258,6 +262,7 @@ fn a_profile_that_has_become_read_only_refuses_to_block_writes() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn printed_commands_name_the_state_folder() {
     for (words, jobs) in [("elysiactl jobs resume", 1), ("elysiactl jobs cancel", 0)] {
         let world = World::with(200);
@@ -298,6 +303,7 @@ fn killed_clear(world: &World, words: &str) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_refused_command_does_not_change_what_an_interrupted_run_does() {
     for mistake in ["", "--resume", "--delete-schema"] {
         let world = three_collections();
@@ -312,6 +318,7 @@ fn a_refused_command_does_not_change_what_an_interrupted_run_does() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_with_other_options_does_not_change_an_interrupted_run() {
     for mistake in ["", "--resume --format jsonl"] {
         let world = three_collections();
@@ -337,6 +344,7 @@ fn a_backup_with_other_options_does_not_change_an_interrupted_run() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_clear_does_not_touch_a_collection_that_was_created_again() {
     let world = three_collections();
     let resume = killed_clear(&world, CLEAR);
@@ -351,6 +359,7 @@ fn a_resumed_clear_does_not_touch_a_collection_that_was_created_again() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_job_of_a_deleted_collection_is_not_called_done() {
     let world = three_collections();
     let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast --resume";
@@ -388,6 +397,7 @@ fn a_run_waits_for_a_lost_server_only_once() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_unfinished() {
     let world = three_collections();
     let words = "col backup NightB -o out --batch-size 10 --workers 1";
@@ -406,6 +416,7 @@ fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_unfini
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_that_was_killed_at_its_last_moment_gets_its_report_and_loses_its_lease() {
     for is_resumed in [true, false] {
         let world = three_collections();
@@ -439,6 +450,7 @@ fn a_job_that_was_killed_at_its_last_moment_gets_its_report_and_loses_its_lease(
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_refused_restart_shows_all_its_questions() {
     let world = three_collections();
     world.run("col backup Night* -o out").with(0);
@@ -465,6 +477,7 @@ fn a_deleted_folder_is_not_blamed_on_another_run() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_that_has_moved_with_its_source_belongs_to_the_new_address() {
     for verb in ["backup Article", "copy Article Copy --target-url TARGET"] {
         let (world, target) = (World::with(120), World::new(Settings::default()));

@@ -45,6 +45,7 @@ fn hot(world: &World, tenants: &[&str]) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_holds_the_matching_objects_and_is_no_complete_archive() {
     let world = World::with(300);
     let wanted = with_views_below(&world, "Article", 100_000);
@@ -73,6 +74,7 @@ fn a_backup_holds_the_matching_objects_and_is_no_complete_archive() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn ids_select_exactly_these_objects_and_missing_ones_are_reported() {
     let world = World::with(300);
     let some: Vec<(String, String)> = all(&world, "Article").into_iter().step_by(50).collect();
@@ -113,6 +115,7 @@ fn ids_select_exactly_these_objects_and_missing_ones_are_reported() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_id_in_two_tenants_does_not_hide_a_missing_id() {
     let world = World::new(Settings::default());
     hot(&world, &["b"]);
@@ -139,6 +142,7 @@ fn an_id_in_two_tenants_does_not_hide_a_missing_id() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn only_selected_properties_are_archived_copied_and_restored() {
     let world = World::with(60);
     let only = |name: &str, expected: &[&str]| {
@@ -193,6 +197,7 @@ fn only_selected_properties_are_archived_copied_and_restored() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_deletes_only_what_matches_and_saves_exactly_that() {
     let world = World::new(Settings::default());
     hot(&world, &["a", "b"]);
@@ -225,6 +230,7 @@ fn a_clear_deletes_only_what_matches_and_saves_exactly_that() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tenants_and_filters_can_be_combined() {
     let world = World::over(Settings::default(), Store::new());
     hot(&world, &["a", "b", "c"]);
@@ -270,6 +276,7 @@ fn a_killed_job_continues_only_with_the_same_selection() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn mistakes_are_found_before_anything_is_read_or_changed() {
     let world = World::with(30);
     let archive = world.run("col backup Article -o out").with(0).path();

@@ -13,6 +13,7 @@ const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const COPY: &str = "col copy Article Copy --batch-size 10 --workers 1 --resume";
 
 #[test]
+#[ignore = "thorough"]
 fn an_alias_that_another_move_has_switched_is_not_taken_back() {
     for flag in ["--block-writes", "--catch-up"] {
         let world = World::with(30);
@@ -34,6 +35,7 @@ fn an_alias_that_another_move_has_switched_is_not_taken_back() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_move_writes_nothing_once_somebody_else_has_switched_its_alias() {
     for flag in ["--block-writes", "--catch-up"] {
         let (world, words) = (
@@ -61,6 +63,7 @@ fn a_move_writes_nothing_once_somebody_else_has_switched_its_alias() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
     let world = World::with(30);
     let words = format!("{COPY} --block-writes");
@@ -84,6 +87,7 @@ fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_that_has_left_its_source_blocked_is_kept_and_succeeds_again_only_while_the_block_lasts() {
     let world = World::with(10);
     let words = format!("{COPY} --block-writes --leave-blocked");
@@ -105,6 +109,7 @@ fn a_job_that_has_left_its_source_blocked_is_kept_and_succeeds_again_only_while_
 }
 
 #[test]
+#[ignore = "thorough"]
 fn cancel_allows_writes_to_every_source_even_if_it_cannot_record_that() {
     let world = World::with(10);
     world.store().fill("Author", 10, 4, 1);
@@ -147,6 +152,7 @@ fn an_alias_is_not_switched_if_selected_ids_are_missing() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_block_that_is_lost_after_the_switch_makes_the_move_incomplete() {
     let words = format!("{COPY} --block-writes --switch-alias Current --drain 1ms");
     for (killed, code) in [
@@ -176,6 +182,7 @@ fn a_block_that_is_lost_after_the_switch_makes_the_move_incomplete() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_is_created_or_deactivated_after_the_switch_makes_the_move_incomplete() {
     for tenant in ["new", "amber"] {
         let world = crate::blocked::with_tenants();
@@ -198,6 +205,7 @@ fn a_tenant_that_is_created_or_deactivated_after_the_switch_makes_the_move_incom
 }
 
 #[test]
+#[ignore = "thorough"]
 fn cancel_says_whether_applications_use_the_target() {
     for (moment, words) in [
         (Moment::Before, "partly copied"),
@@ -219,6 +227,7 @@ fn cancel_says_whether_applications_use_the_target() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_interrupted_move_stops_at_once_if_somebody_has_pointed_an_alias_at_its_target() {
     let world = World::with(30);
     let words = format!("{COPY} --block-writes");
@@ -234,6 +243,7 @@ fn an_interrupted_move_stops_at_once_if_somebody_has_pointed_an_alias_at_its_tar
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_alias_with_the_name_of_one_of_the_source_stops_a_move_unless_the_job_has_copied_it() {
     for is_by_hand in [true, false] {
         let (world, other) = (World::with(30), empty());

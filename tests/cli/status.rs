@@ -28,6 +28,7 @@ fn remedy(problem: &Value) -> &str {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_whose_collection_was_deleted_is_to_be_cancelled() {
     let world = safe_world();
     let restore =
@@ -40,6 +41,7 @@ fn a_restore_whose_collection_was_deleted_is_to_be_cancelled() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_interrupted_drill_is_not_called_a_restore() {
     let world = safe_world();
     let drill = "backups drill --same-cluster --batch-size 1 --workers 1";
@@ -65,6 +67,7 @@ fn a_misspelt_name_gets_a_remedy_that_works() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn missing_unverified_old_and_shrunken_backups_are_problems() {
     let world = World::with(6);
     assert_eq!(
@@ -93,6 +96,7 @@ fn missing_unverified_old_and_shrunken_backups_are_problems() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_thousand_collections_fit_on_one_screen_with_problems_first() {
     let world = safe_world();
     for name in (0..1000).map(|number| format!("C{number}")) {
@@ -121,6 +125,7 @@ fn without_the_server_the_archives_are_still_shown() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_killed_backup_shows_as_a_job_with_tenants_left_active() {
     let world = safe_world();
     let (store, mut definition) = (world.store(), sample_definition("Tenanted"));
@@ -141,6 +146,7 @@ fn a_killed_backup_shows_as_a_job_with_tenants_left_active() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_standby_may_lag_only_so_far() {
     let world = safe_world();
     world.run("col copy Article Spare --sync").with(0);
@@ -178,6 +184,7 @@ fn status_and_health_name_read_only_shards() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_promoted_standby_is_a_problem_until_a_sync_passes() {
     let (world, sync) = (safe_world(), "col copy Article Spare --sync --resume");
     world.run(sync).with(0);

@@ -85,6 +85,7 @@ fn parquet(columns: Vec<(&str, ArrayRef)>) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_cell_arrives_exactly_or_costs_one_object_and_names_the_cause() {
     let cases: &[(&str, &str, Result<Value, &str>)] = &[
         ("int", " +3.0 ", Ok(json!(3))),
@@ -148,6 +149,7 @@ fn a_cell_arrives_exactly_or_costs_one_object_and_names_the_cause() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_column_has_a_target_or_the_file_is_refused() {
     let moss = json!({"title": "Moss"});
     let with_vector = json!({"title": "Moss", "@": [1.0, 2.0]});
@@ -316,6 +318,7 @@ fn the_plan_shows_what_becomes_of_each_column() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn parquet_values_become_what_the_definition_declares() {
     let uuid = uuid::Uuid::parse_str(ID).unwrap();
     let uuids =
@@ -604,6 +607,7 @@ fn as_parquet(ids: &[String], rows: &[Value]) -> Vec<u8> {
 
 /// All tables are in one folder, and so in one job.
 #[test]
+#[ignore = "thorough"]
 fn a_random_table_arrives_with_every_value_in_each_dialect() {
     for (seed, writer) in (0..).zip([Writer::Json, Writer::Python, Writer::Postgres]) {
         let (mut rng, world) = (fastrand::Rng::with_seed(seed), world(&COLUMNS));
@@ -633,6 +637,7 @@ fn a_random_table_arrives_with_every_value_in_each_dialect() {
 /// The hook asks the kernel how many bytes the program has read.
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "thorough"]
 fn a_file_is_read_at_most_three_times() {
     let mut rng = fastrand::Rng::with_seed(1);
     let ids: Vec<String> = (1..=400)
@@ -686,6 +691,7 @@ fn a_file_is_read_at_most_three_times() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_hash_of_a_parquet_file_is_that_of_its_bytes() {
     let mut rng = fastrand::Rng::with_seed(1);
     let ids: Vec<String> = (1..=3_000)
@@ -707,6 +713,7 @@ fn the_hash_of_a_parquet_file_is_that_of_its_bytes() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_file_beyond_a_limit_is_refused_in_few_words() {
     let names: Vec<String> = (0..10_001).map(|number| format!("c{number}")).collect();
     for (name, text, words) in [
@@ -734,6 +741,7 @@ fn a_file_beyond_a_limit_is_refused_in_few_words() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn small_text_files_are_read_as_editors_save_them() {
     let saved: [fn(&str) -> Vec<u8>; 3] = [
         |text| format!("\u{feff}{}", text.replace('\n', "\r\n")).into_bytes(),
@@ -834,6 +842,7 @@ fn a_copy_that_would_need_a_tenant_creates_nothing() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_warns_of_a_reference_to_a_deleted_collection() {
     let world = world(&[]);
     let to = |name: &str, target: &str| json!({"name": name, "dataType": [target]});
@@ -854,6 +863,7 @@ fn a_backup_warns_of_a_reference_to_a_deleted_collection() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn json_that_is_no_archive_creates_nothing() {
     for text in [
         "{}",
@@ -906,6 +916,7 @@ fn a_backup_of_the_server_itself_is_named() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn dates_are_spelled_as_the_server_returns_them() {
     let date = |name: &str, kind: &str| json!({"name": name, "dataType": [kind]});
     let nested =
@@ -937,6 +948,7 @@ fn dates_are_spelled_as_the_server_returns_them() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn what_is_left_out_or_made_up_is_named() {
     let page = |next: &str| {
         format!(
@@ -1074,6 +1086,7 @@ fn an_index_that_only_the_metadata_of_parquet_has_is_read() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_says_what_a_table_with_fewer_columns_erases() {
     let world = world(&[("title", "text"), ("n", "int")]);
     restore(
@@ -1097,6 +1110,7 @@ fn a_merge_says_what_a_table_with_fewer_columns_erases() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_flags_of_the_hints_restore_a_dump() {
     for (name, text) in [
         ("a.csv", "id,title,embedding\n@,a,\"[1,2]\""),

@@ -22,6 +22,7 @@ fn shown(world: &World, words: &str, variables: &[(&str, &str)]) -> (String, Str
 }
 
 #[test]
+#[ignore = "thorough"]
 fn progress_on_a_terminal_is_a_bar_and_stdout_has_only_the_path() {
     let world = World::with(2000);
     let words = "col backup Article -o out --batch-size 50 --rate 4000/s";

@@ -9,6 +9,7 @@ fn run_with(world: &World, words: &str, name: &str, value: &str) -> Ended {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_rekey_keeps_to_the_dry_run_and_the_cluster_label() {
     let world = World::with(3);
     let [old, new] = ["old", "new"].map(|it| world.run(&format!("key new {it}")).with(0).stdout);

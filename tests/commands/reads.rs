@@ -33,6 +33,7 @@ fn takes_at_least(world: &World, words: &str, seconds: u64) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_verification_keeps_the_rate() {
     takes_at_least(
         &World::with(30),
@@ -57,6 +58,7 @@ fn a_catch_up_keeps_the_rate() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
     let (world, round) = (World::with(2), Arc::new(AtomicUsize::new(0)));
     let grow = || {
@@ -80,6 +82,7 @@ fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_sync_splits_a_read_that_the_server_refuses() {
     let few_results = Settings {
         query_maximum_results: 200,

@@ -4,3 +4,4 @@ mod conformance;
 mod docs;
 mod floors;
 mod released;
+mod tiers;

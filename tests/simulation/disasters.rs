@@ -182,6 +182,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn status_predicts_the_restore_of_everything() {
     let seed = std::env::var("ELYSIACTL_TEST_SEED")
         .ok()

@@ -61,6 +61,7 @@ fn assert_no_finding(plans: impl Iterator<Item = Plan> + Send) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_finishes_after_a_kill_during_its_cancellation() {
     let setup = Setup {
         place: Place::Bucket,
@@ -74,6 +75,7 @@ fn a_backup_finishes_after_a_kill_during_its_cancellation() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_can_be_cancelled_after_somebody_has_replaced_its_deleted_collection() {
     let setup = Setup {
         has_tenants: true,
@@ -90,6 +92,7 @@ fn a_clear_can_be_cancelled_after_somebody_has_replaced_its_deleted_collection()
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_move_on_a_healthy_cluster_keeps_the_writes_that_the_first_blocked_node_lacks() {
     let cluster = Cluster {
         deletion_strategy: "TimeBasedResolution",

@@ -34,16 +34,19 @@ use crate::faults::Fault;
 use crate::plan::Plan;
 
 #[test]
+#[ignore = "thorough"]
 fn every_history_keeps_the_promises() {
     assert_no_finding(Plan::new, sample::size(6, 32));
 }
 
 #[test]
+#[ignore = "thorough"]
 fn no_night_has_a_false_alarm() {
     assert_no_finding(nights::plan, sample::size(4, 32));
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_rollback_keeps_the_promises() {
     assert_no_finding(rollbacks::plan, sample::size(2, 32));
 }
@@ -76,6 +79,7 @@ fn assert_no_finding(plan_of: fn(u64) -> Plan, usual_seeds: u64) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn writes_of_applications_survive_every_command_that_writes() {
     // In this order, the first half of the cases has every command twice, and every fault.
     let shuffled = |at: u64| at - at % writers::CASES + at * 11 % writers::CASES;
@@ -90,6 +94,7 @@ fn writes_of_applications_survive_every_command_that_writes() {
 
 /// In these cases an application creates or updates an object between two readings of the comparison.
 #[test]
+#[ignore = "thorough"]
 fn a_replace_keeps_writes_from_a_comparison_that_is_repeated() {
     for seed in [77, 133] {
         writers::run(seed).unwrap_or_else(|findings| panic!("{findings}"));

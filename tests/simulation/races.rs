@@ -125,6 +125,7 @@ fn replaced_during_verification() -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_look_at_another_collection_leaves_its_tenant_inactive() {
     let world = replaced_during_verification();
     let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
@@ -133,6 +134,7 @@ fn a_look_at_another_collection_leaves_its_tenant_inactive() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
     let world = replaced_during_verification();
     world.store().set_activity(NAME, "b", Activity::Hot);
@@ -142,6 +144,7 @@ fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_of_an_empty_collection_with_tenants_continues_with_the_flag_that_it_asks_for() {
     for (method, is_by_id) in [
         ("by-id", false),
@@ -164,6 +167,7 @@ fn a_clear_of_an_empty_collection_with_tenants_continues_with_the_flag_that_it_a
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_into_an_empty_collection_with_tenants_continues_with_the_flag_that_it_asks_for() {
     let world = World::new(Settings::default());
     create_with_tenants(world.store(), 20, 1);
@@ -182,6 +186,7 @@ fn a_merge_into_an_empty_collection_with_tenants_continues_with_the_flag_that_it
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_continues_after_a_kill_while_it_counted_an_inactive_tenant() {
     for is_by_id in [false, true] {
         let world = World::new(Settings::default());
@@ -196,6 +201,7 @@ fn a_clear_continues_after_a_kill_while_it_counted_an_inactive_tenant() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_id_of_the_backup_before_a_clear_does_not_clear_another_collection() {
     let clear = "col clear Article --force --backup-to b --skip-inactive --batch-size 7";
     for is_published in [false, true] {
@@ -222,6 +228,7 @@ fn the_id_of_the_backup_before_a_clear_does_not_clear_another_collection() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_collection_without_objects_in_active_tenants_is_backed_up_in_shares() {
     let world = World::new(Settings::default());
     create_with_tenants(world.store(), 20, 1);
@@ -241,6 +248,7 @@ fn a_collection_without_objects_in_active_tenants_is_backed_up_in_shares() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_share_does_not_write_to_a_collection_of_somebody_else() {
     let world = World::new(Settings::default());
     create_with_tenants(world.store(), 20, 1);
@@ -267,6 +275,7 @@ fn a_share_does_not_write_to_a_collection_of_somebody_else() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_cancellation_and_a_restart_deactivate_the_tenants_that_a_replace_has_created() {
     for is_cancelled in [false, true] {
         let world = World::new(Settings::default());
@@ -295,6 +304,7 @@ fn a_cancellation_and_a_restart_deactivate_the_tenants_that_a_replace_has_create
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_cancellation_after_the_switch_of_a_move_deactivates_tenants_as_in_the_source() {
     let world = World::new(Settings::default());
     create_with_tenants(world.store(), 20, 1);
@@ -389,6 +399,7 @@ fn a_missed_object_that_is_rewritten_before_the_second_listing_leaves_the_backup
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_activated_tenant_of_another_collection_does_not_identify_the_source() {
     for command in ["backup Article -o b", "copy Article Copy"] {
         let (world, other) = (World::new(Settings::default()), Store::new());
@@ -410,6 +421,7 @@ fn an_activated_tenant_of_another_collection_does_not_identify_the_source() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_blocked_backup_is_proven_although_the_count_is_too_high() {
     let cluster = cluster_with("NoAutomatedResolution");
     miss_two_deletions(&cluster, "");
@@ -438,6 +450,7 @@ fn a_property_that_is_added_during_a_block_is_named() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn missed_deletions_in_an_activated_tenant_do_not_make_a_copy_incomplete() {
     let cluster = Store::cluster(3);
     let mut definition = sample_definition(NAME);

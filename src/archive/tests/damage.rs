@@ -133,6 +133,7 @@ fn every_damage_of_a_zstd_document_is_detected() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_damage_of_an_lz4_document_is_detected() {
     ruin(Format::Json, Codec::Lz4, 14);
 }
@@ -143,6 +144,7 @@ fn every_damage_of_a_folder_is_detected() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_damage_of_a_plain_folder_is_detected() {
     ruin(Format::Jsonl, Codec::None, 20);
 }

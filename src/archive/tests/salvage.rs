@@ -61,6 +61,7 @@ fn saved_after(path: &Path, damage: impl FnOnce(&mut Vec<u8>)) -> (Salvaged, Arc
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_damaged_block_costs_its_unreadable_objects_alone() {
     for (format, codec) in LAYOUTS {
         let folder = tempfile::tempdir().unwrap();
@@ -110,6 +111,7 @@ fn a_damaged_line_of_plain_text_costs_one_object() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_large_compressed_block_gives_its_objects_before_the_damage() {
     for codec in [Codec::Gzip, Codec::Zstd, Codec::Lz4] {
         for format in [Format::Json, Format::Jsonl] {

@@ -361,6 +361,7 @@ fn the_choice_is_what_the_model_expects() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_strictest_prune_changes_no_restore() {
     for seed in 0..3_000 {
         let history = History::of(seed);

@@ -226,6 +226,7 @@ mod tests {
         })]
 
         #[test]
+        #[ignore = "thorough"]
         fn packed_ids_can_be_read_back_in_order(
             runs in prop::collection::vec(("[a-zA-Z0-9_é-]{0,80}", prop::collection::vec(any::<u128>(), 0..600)), 0..40)
         ) {

@@ -248,6 +248,7 @@ fn open_log(log: &[u8], id: &JobId) -> Result<(Ledger<FileMedium>, Job)> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_truncated_file_keeps_every_complete_commit_and_can_be_appended_to() {
     let (it, commits, ends) = written(StoreKind::File, 1);
     let (all, log) = (jobs(&commits), read_log(&it.folder));
@@ -277,6 +278,7 @@ fn an_incomplete_last_commit_is_cut_off() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_flipped_bit_in_the_file_is_reported_or_loses_only_the_last_commit() {
     let (it, commits, ends) = written(StoreKind::File, 2);
     let (all, mut log) = (jobs(&commits), read_log(&it.folder));

@@ -92,6 +92,7 @@ fn faults() -> [Fault; 8] {
 }
 
 #[tokio::test]
+#[ignore = "thorough"]
 async fn no_failure_of_any_call_doubles_or_loses_a_reference() {
     let objects = format!("/v1/objects/{}/", name("Book"));
     let calls = [

@@ -38,6 +38,7 @@ fn year_and_drawer() -> Value {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn values_get_their_new_types_from_a_list_and_by_name() {
     let world = seeds();
     let by_name = json!({"properties": {"year": {"dataType": ["int"]}, "bin": {"dataType": ["text"]}, "sown": {"dataType": ["date"]}}});
@@ -60,6 +61,7 @@ fn values_get_their_new_types_from_a_list_and_by_name() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_patch_by_name_renames_drops_adds_and_keeps_the_rest() {
     let world = seeds();
     let patch = json!({"properties": {
@@ -97,6 +99,7 @@ fn a_patch_by_name_renames_drops_adds_and_keeps_the_rest() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn nested_properties_and_references_change_by_name_too() {
     let mut place = property("places", "object[]");
     place["nestedProperties"] = json!([
@@ -128,6 +131,7 @@ fn nested_properties_and_references_change_by_name_too() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_value_that_does_not_fit_costs_its_object_and_is_named() {
     let world = seeds_of(["2021", "n/a", "2023"]);
     for verb in VERBS {
@@ -149,6 +153,7 @@ fn a_value_that_does_not_fit_costs_its_object_and_is_named() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_day_becomes_a_date_only_with_the_flag_that_the_error_names() {
     let world = seeds_of(["2021-01-02"; 3]);
     let patch = json!({"properties": {"year": {"dataType": ["date"]}}});
@@ -160,6 +165,7 @@ fn a_day_becomes_a_date_only_with_the_flag_that_the_error_names() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_list_that_omits_properties_is_refused_with_a_patch_that_works() {
     let world = seeds();
     let patch =
@@ -187,6 +193,7 @@ fn a_list_that_omits_properties_is_refused_with_a_patch_that_works() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_list_with_a_new_name_is_refused_with_the_patch_that_renames() {
     let (world, mut patch) = (seeds(), list(["text", "text", "int", "text"]));
     patch["properties"][2]["name"] = json!("drawer");
@@ -203,6 +210,7 @@ fn a_list_with_a_new_name_is_refused_with_the_patch_that_renames() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_list_may_omit_a_property_without_values() {
     let schema = json!({"properties": [property("used", "text"), property("unused", "text")]});
     let world = world(schema, json!([{"properties": {"used": "a"}}]));
@@ -218,6 +226,7 @@ fn a_list_may_omit_a_property_without_values() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_saved_definition_of_the_source_is_a_patch() {
     let world = seeds();
     let mut saved: Value = serde_json::from_str(&world.run("col show Old").with(0).stdout).unwrap();
@@ -237,6 +246,7 @@ fn the_saved_definition_of_the_source_is_a_patch() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn mistakes_in_a_patch_are_refused_before_any_write() {
     let world = seeds();
     for (properties, said) in [
@@ -279,6 +289,7 @@ fn mistakes_in_a_patch_are_refused_before_any_write() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn mistakes_beside_the_properties_are_refused_before_any_write() {
     let world = seeds();
     for (patch, said) in [
@@ -317,6 +328,7 @@ fn a_new_property_with_almost_the_name_of_an_old_one_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn references_that_a_merge_does_not_write_are_no_difference() {
     let next = json!([{"beacon": format!("weaviate://localhost/Old/{}", id(1))}]);
     let world = world(
@@ -333,6 +345,7 @@ fn references_that_a_merge_does_not_write_are_no_difference() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_job_converts_as_it_began() {
     let world = seeds();
     for verb in VERBS {
@@ -364,6 +377,7 @@ fn numbered(number: u128, mut object: Value) -> Value {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_with_the_same_patch_brings_an_object_that_was_corrected() {
     let world = seeds_of(["2021", "n/a", "2023"]);
     patched(&world, VERBS[0], &year_and_drawer()).with(3);
@@ -382,6 +396,7 @@ fn a_merge_with_the_same_patch_brings_an_object_that_was_corrected() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_live_migration_converts_late_writes_and_keeps_its_alias_if_one_does_not_fit() {
     for (year, code, aliased) in [("1999", 0, "New"), ("soon", 3, "Old")] {
         let world = seeds();
@@ -409,6 +424,7 @@ fn a_live_migration_converts_late_writes_and_keeps_its_alias_if_one_does_not_fit
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_sync_converts_and_tries_a_rejected_object_again() {
     let world = seeds();
     write(&world, "patch.json", &year_and_drawer());

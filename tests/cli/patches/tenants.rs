@@ -46,6 +46,7 @@ fn crops(world: &World, collection: &str) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn one_tenant_becomes_a_collection_and_two_are_refused() {
     let world = plots();
     for verb in VERBS {
@@ -77,6 +78,7 @@ fn one_tenant_becomes_a_collection_and_two_are_refused() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_gets_another_name_and_the_others_stay_as_they_are() {
     for verb in &VERBS[1..] {
         let world = plots();
@@ -123,6 +125,7 @@ fn an_inactive_tenant_is_moved_also_after_a_kill_and_stays_inactive() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_live_migration_of_one_tenant_follows_its_changes_and_no_others() {
     let world = plots();
     write(&world, "patch.json", &single());

@@ -50,6 +50,7 @@ fn named_teas(settings: &Value) -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_named_vector_is_dropped_with_a_note() {
     let schema = json!({"vectorConfig": {"shape": plain_vector(), "colour": plain_vector()}});
     let world = world(
@@ -77,6 +78,7 @@ fn a_named_vector_is_dropped_with_a_note() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_unnamed_vector_becomes_default_and_keeps_its_index() {
     let schema =
         json!({"vectorIndexConfig": {"distance": "dot"}, "properties": [property("file", "text")]});
@@ -113,6 +115,7 @@ fn the_unnamed_vector_becomes_default_and_keeps_its_index() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn other_source_properties_give_new_vectors_or_a_warning() {
     let world = teas();
     let skip = json!({"properties": {"blurb": {"moduleConfig": {OLLAMA: {"skip": true}}}}});
@@ -148,6 +151,7 @@ fn other_source_properties_give_new_vectors_or_a_warning() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_new_module_reads_no_property_that_the_old_one_skipped() {
     let world = teas();
     let settings = json!({COHERE: {"model": "small"}});
@@ -190,6 +194,7 @@ fn a_new_module_reads_no_property_that_the_old_one_skipped() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_source_properties_of_a_named_vector_follow_renames_and_a_new_module() {
     let world = named_teas(&json!({"model": "small", "properties": ["name"]}));
     let patch = json!({"properties": {"name": {"name": "title"}}, "vectorConfig": {"taste": {"vectorizer": {COHERE: {}}}}});
@@ -228,6 +233,7 @@ fn the_source_properties_of_a_named_vector_follow_renames_and_a_new_module() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_model_in_the_place_for_the_unnamed_vector_is_refused_with_the_patch_for_the_named_one() {
     let world = named_teas(&json!({"model": "small"}));
     let patch = json!({"moduleConfig": {OLLAMA: {"model": "large"}}});
@@ -244,6 +250,7 @@ fn a_model_in_the_place_for_the_unnamed_vector_is_refused_with_the_patch_for_the
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_missing_or_wrong_key_of_the_vectorizer_stops_the_job_and_leaves_nothing() {
     let missing = "API Key: no api key found neither in request header: X-Cohere-Api-Key nor in environment variable under COHERE_APIKEY";
     let wrong = "connection to Cohere failed with status: 401 error: invalid api token";
@@ -295,6 +302,7 @@ fn another_server_gets_the_headers_for_the_target_and_not_those_of_the_source() 
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_drill_needs_no_generative_module_and_a_restore_hints_the_patch_without_it() {
     for module in ["generative-ollama", "reranker-cohere"] {
         let first = World::new(Settings {

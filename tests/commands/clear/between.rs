@@ -23,6 +23,7 @@ async fn both() -> [ClearFixture; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_resume_clears_the_same_collection() {
     for (place, nth) in [BEFORE_DELETION, BEFORE_CREATION] {
         for fixture in both().await {
@@ -35,6 +36,7 @@ async fn a_resume_clears_the_same_collection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_resume_does_not_delete_a_collection_that_an_application_recreated() {
     for (place, nth) in [BEFORE_DELETION, BEFORE_CREATION] {
         for fixture in both().await {
@@ -202,6 +204,7 @@ const HALF_DONE: [(ClearMethod, (&str, &str), u64); 3] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_clear_is_resumed_without_permission_to_list_shards() {
     for (method, place, nth) in HALF_DONE {
         let fixture = without_shards(method).await;
@@ -215,6 +218,7 @@ async fn a_clear_is_resumed_without_permission_to_list_shards() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_recreated_collection_is_not_cleared_without_permission_to_list_shards() {
     for (method, place, nth) in HALF_DONE {
         let fixture = without_shards(method).await;
@@ -280,6 +284,7 @@ async fn a_deleted_collection_is_not_recreated_on_another_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn objects_added_after_the_confirmation_need_a_new_one() {
     for fixture in both().await {
         fixture.break_at(DELETION, 1).await;
@@ -314,6 +319,7 @@ async fn a_restart_deletes_no_more_than_its_plan_has_shown() {
 
 /// The archive lacks the new objects, so the next run makes another one.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_clear_starts_over_if_its_archive_lacks_new_objects() {
     let mut fixture = ClearFixture::plain().await.by(ClearMethod::Recreate);
     let folder = tempfile::tempdir().unwrap();

@@ -29,6 +29,7 @@ async fn add_in_upper_case(fixture: &ClearFixture) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn collections_larger_than_a_page_are_cleared() {
     let settings = Settings {
         query_maximum_results: 30,
@@ -191,6 +192,7 @@ async fn undeletable_objects_are_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_failing_batch_is_deleted_object_by_object() {
     let fixture = by_id().await;
     fixture.fault(BATCHES, When::Always, status(500));
@@ -221,6 +223,7 @@ async fn a_read_only_shard_stops_the_job_and_a_resume_continues() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn lost_replies_to_a_batch_change_nothing() {
     for fault in [
         Fault::ResetBefore,
@@ -274,6 +277,7 @@ async fn inactive_and_unknown_tenants_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_resume_does_not_clear_a_recreated_collection() {
     for tenants in [false, true] {
         let mut fixture = match tenants {

@@ -41,21 +41,25 @@ async fn clear_survives(of: (&str, &str), nth: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_lost_reply_to_the_deletion_is_harmless() {
     clear_survives(DELETION, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_lost_reply_to_the_scratch_creation_is_harmless() {
     clear_survives(CREATION, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_lost_reply_to_the_creation_is_harmless() {
     clear_survives(CREATION, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_lost_reply_to_the_scratch_deletion_is_harmless() {
     clear_survives(("DELETE", "/v1/schema/ELYSIACTL"), 1).await;
 }
@@ -174,6 +178,7 @@ async fn a_foreign_collection_with_the_scratch_name_is_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn delete_schema_deletes_the_collection_and_keeps_aliases() {
     for fault in LOST {
         for mut fixture in [

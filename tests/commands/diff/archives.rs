@@ -16,6 +16,7 @@ const LAYOUTS: [(Format, Codec); 3] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn archives_of_every_layout_equal_the_collection_and_each_other() {
     let objects: Vec<Value> = (0..1_500).map(object).collect();
     let fixture = DiffFixture::of(&objects).await;
@@ -53,6 +54,7 @@ async fn archives_of_every_layout_equal_the_collection_and_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_changed_tenant_state_is_the_only_difference_from_an_archive() {
     let fixture = DiffFixture::with_tenants().await;
     fixture.store().add_tenant("One", "asleep", Activity::Cold);
@@ -160,6 +162,7 @@ async fn a_document_of_another_program_is_compared_whatever_the_order_of_its_obj
 
 /// An edited and resealed document is one of ours, but its table of contents says nothing about the order of ids.
 #[tokio::test]
+#[ignore = "thorough"]
 async fn an_edited_document_with_unordered_objects_is_sorted_and_compared() {
     let fixture = DiffFixture::of(&(0..1_200).map(object).collect::<Vec<_>>()).await;
     let path = fixture.back_up("One", Format::Json, Codec::None).await;

@@ -213,6 +213,7 @@ async fn rejected_objects_exit_3_and_are_not_differences() {
 
 /// The server confirms the count of all objects, and loses some afterwards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn objects_lost_after_a_restore_are_listed_and_exit_13() {
     let fixture = DiffFixture::of(&(0..250).map(object).collect::<Vec<_>>()).await;
     let path = fixture.back_up("One", Format::Json, Codec::None).await;
@@ -268,6 +269,7 @@ async fn objects_from_before_a_merge_are_not_differences() {
 
 /// Both sides are equal at the end: only the counts show the temporary object.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_collection_that_changes_during_the_comparison_is_reported() {
     for has_tenants in [false, true] {
         let fixture = match has_tenants {

@@ -88,11 +88,13 @@ async fn differences_at_the_ends_of_units(tenants: &[Option<&str>], format: Form
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn ranges_find_every_difference_once_and_in_order() {
     differences_at_the_ends_of_units(&[None], Format::Json).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_range_may_end_within_a_tenant() {
     differences_at_the_ends_of_units(&[Some("a"), Some("b")], Format::Parquet).await;
 }

@@ -78,6 +78,7 @@ async fn a_group_that_was_renamed_together_is_identical_live_and_archived() {
 }
 
 #[tokio::test]
+#[ignore = "thorough"]
 async fn a_changed_order_a_changed_target_and_a_missing_duplicate_are_found() {
     for targets in [
         [("Person2", 1), ("Person2", 2), ("Person2", 2)].as_slice(),

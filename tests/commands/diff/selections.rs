@@ -69,6 +69,7 @@ async fn changes_are_found(fixture: &DiffFixture, path: &Path, selected: &str, o
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_backup_by_pattern_is_compared_with_the_selected_tenants() {
     let fixture = DiffFixture::with_tenants().await;
     for (at, tenants) in [&["a*"][..], &["?", "a"], &["a", "em*"]].iter().enumerate() {
@@ -83,6 +84,7 @@ async fn a_backup_by_pattern_is_compared_with_the_selected_tenants() {
 
 /// The table of contents of such an archive lists all tenants, including those that were not selected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_archive_of_an_earlier_version_is_compared_with_its_selected_tenants() {
     let fixture = DiffFixture::with_tenants().await;
     for name in ["pattern.json", "names.json"] {
@@ -136,6 +138,7 @@ fn compared(fixture: &DiffFixture) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_of_some_tenants_is_compared_with_only_these() {
     for tenants in [&["a"][..], &["a*"], &["a", "empty"]] {
         let fixture = DiffFixture::with_tenants().await;
@@ -165,6 +168,7 @@ async fn a_restore_of_an_empty_tenant_is_no_difference() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_merge_of_some_tenants_is_compared_with_only_these() {
     let fixture = DiffFixture::with_tenants().await;
     let path = fixture.back_up("One", Format::Json, Codec::None).await;
@@ -226,6 +230,7 @@ async fn a_finished_restore_of_some_tenants_is_verified_again_with_only_these() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_archive_of_some_tenants_restores_only_these_and_reports_the_number_of_others() {
     let fixture = DiffFixture::with_tenants().await;
     for (at, tenants) in [["a"], ["a*"]].iter().enumerate() {
@@ -257,6 +262,7 @@ async fn a_pattern_that_selects_no_tenant_is_refused_before_anything_is_created(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn selected_tenants_that_became_inactive_never_count_as_identical() {
     let fixture = DiffFixture::with_tenants().await;
     let path = back_up(&fixture, &["a*"], "out").await;
@@ -303,6 +309,7 @@ async fn a_deleted_selected_tenant_is_a_difference_even_if_it_was_empty() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn two_archives_are_identical_only_if_they_have_the_same_selection() {
     let fixture = DiffFixture::with_tenants().await;
     let one = back_up(&fixture, &["a*"], "one").await;

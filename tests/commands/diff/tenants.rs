@@ -96,6 +96,7 @@ fn named(found: &Comparison, at: u32, number: u32) -> (Change, Vec<Part>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn equal_tenants_of_every_size_are_identical() {
     let fixture = many().await;
     assert_identical(&compared(&fixture).await.unwrap(), total());
@@ -104,6 +105,7 @@ async fn equal_tenants_of_every_size_are_identical() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_missing_object_is_found_in_any_tenant() {
     let fixture = many().await;
     let alike = fixture.store().snapshot();
@@ -118,6 +120,7 @@ async fn a_missing_object_is_found_in_any_tenant() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_extra_object_is_found_in_any_tenant() {
     let fixture = many().await;
     let alike = fixture.store().snapshot();
@@ -132,6 +135,7 @@ async fn an_extra_object_is_found_in_any_tenant() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_changed_object_is_found_in_any_tenant() {
     let fixture = many().await;
     let alike = fixture.store().snapshot();
@@ -152,6 +156,7 @@ async fn a_changed_object_is_found_in_any_tenant() {
 
 /// One request waits until three more are made beside it; if they were made one after another, it would wait forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "thorough"]
 async fn four_requests_for_tenants_of_one_collection_are_made_at_once() {
     let fixture = many().await;
     let path = fixture.back_up("One", Format::Jsonl, Codec::Zstd).await;
@@ -174,6 +179,7 @@ async fn four_requests_for_tenants_of_one_collection_are_made_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn lost_connections_do_not_change_the_result() {
     let fixture = many().await;
     let faults = fixture.sandbox.faults();
@@ -203,6 +209,7 @@ async fn a_server_that_stops_answering_is_an_error_and_not_a_difference() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_unreadable_object_is_counted_once() {
     let fixture = many().await;
     // An object that only the large tenant has.
@@ -215,6 +222,7 @@ async fn an_unreadable_object_is_counted_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_tenant_that_becomes_inactive_while_it_is_read_is_an_error_and_not_a_difference() {
     let fixture = many().await;
     let store = fixture.store().clone();

@@ -86,6 +86,7 @@ fn assert_keys(world: &World, target: &World, printed: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
     let (source, target) = (source(), with_roles());
     let restore = format!("{} --new-keys-to keys.json", restore(&source));
@@ -107,6 +108,7 @@ fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn users_wait_for_a_file_for_their_keys() {
     let (source, target) = (source(), with_roles());
     let ended = target.run(&restore(&source)).with(3);
@@ -120,6 +122,7 @@ fn users_wait_for_a_file_for_their_keys() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_lets_permissions_follow_the_new_name_and_removes_nothing() {
     let (source, target) = (source(), with_roles());
     add_role(&target, "reader", "delete_data", "Other");
@@ -135,6 +138,7 @@ fn a_copy_lets_permissions_follow_the_new_name_and_removes_nothing() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn no_key_is_lost_with_a_kill_or_a_reply() {
     let source = source();
     let restore = format!("{} --new-keys-to keys.json", restore(&source));
@@ -163,6 +167,7 @@ fn no_key_is_lost_with_a_kill_or_a_reply() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_that_is_resumed_by_its_id_has_the_roles() {
     let source = source();
     add_role(&source, "later", "read_data", "*");
@@ -176,6 +181,7 @@ fn a_backup_that_is_resumed_by_its_id_has_the_roles() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn what_cannot_work_is_refused_before_any_effect() {
     let source = source();
     let restore = restore(&source);
@@ -234,6 +240,7 @@ fn a_job_that_its_target_refuses_adds_no_user() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_permission_on_a_group_without_a_name_is_refused() {
     let (source, target) = (with_roles(), with_roles());
     source.store().fill("Article", 3, 4, 1);

@@ -11,6 +11,7 @@ use crate::drill::fixture::{assert_clean, assert_says, back_up, library, lines, 
 const CHECK: &str = "backups check --from out --max-drill-age 8d";
 
 #[test]
+#[ignore = "thorough"]
 fn a_drill_passes_one_group_at_a_time_and_leaves_only_its_marks() {
     let source = library(12);
     assert_says(&source.run(CHECK).with(13), "`Author` was never drilled");
@@ -60,6 +61,7 @@ fn a_drill_passes_one_group_at_a_time_and_leaves_only_its_marks() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_last_drill_counts_after_its_archive_is_pruned() {
     let source = World::with(3);
     back_up(&source);
@@ -78,6 +80,7 @@ fn the_last_drill_counts_after_its_archive_is_pruned() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_own_cluster_is_recognised_under_a_label_and_needs_the_flag() {
     let source = library(3);
     source
@@ -123,6 +126,7 @@ fn scratch_collections_have_no_vectorizer_and_no_time_to_live() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_reference_to_a_collection_without_an_archive_stops_only_its_group() {
     let source = library(3);
     source
@@ -138,6 +142,7 @@ fn a_reference_to_a_collection_without_an_archive_stops_only_its_group() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_damaged_archive_fails_the_drill_and_the_check() {
     let source = World::with(30);
     let archive = source.run("col backup Article -o out").with(0).path();
@@ -175,6 +180,7 @@ fn a_server_that_changes_an_object_fails_the_drill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_time_includes_the_wait_for_the_vector_index() {
     let source = library(2);
     let (world, drill) = spare(&source);

@@ -10,6 +10,7 @@ const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 
 /// Every stage begins with a request of another kind than the one before it. `ELYSIACTL_TEST_WHOLE` takes every request.
 #[test]
+#[ignore = "thorough"]
 fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel() {
     let source = library(2);
     for name in ["Book", "Shop"] {
@@ -49,6 +50,7 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resume_continues_the_restore_and_then_drills_the_other_groups() {
     let source = library(6);
     let (world, drill) = spare(&source);
@@ -66,6 +68,7 @@ fn a_resume_continues_the_restore_and_then_drills_the_other_groups() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_next_drill_replaces_an_unfinished_one_of_older_archives() {
     let source = World::with(4);
     back_up(&source);
@@ -96,6 +99,7 @@ fn what_a_lost_job_has_left_is_not_backed_up_and_needs_a_restart() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_signal_or_a_refusal_deletes_the_scratch_collections_at_once() {
     let source = library(2);
     let (world, drill) = spare(&source);

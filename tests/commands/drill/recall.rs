@@ -41,6 +41,7 @@ fn vectors() -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_exact_server_has_full_recall_for_every_metric_over_both_protocols() {
     let source = vectors();
     for transport in ["rest", "grpc"] {
@@ -56,6 +57,7 @@ fn an_exact_server_has_full_recall_for_every_metric_over_both_protocols() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_server_that_finds_half_of_the_neighbours_fails_only_below_the_minimum() {
     let source = World::with(130);
     back_up(&source);

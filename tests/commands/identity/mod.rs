@@ -18,6 +18,7 @@ const LEAST_CELLS: usize = 250;
 const AT_ONCE: usize = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "thorough"]
 async fn no_verb_continues_with_another_collection() {
     let (mut wrong, mut count) = (Vec::new(), 0);
     let expected = |cell: &Cell| {

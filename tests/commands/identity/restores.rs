@@ -53,6 +53,7 @@ const OTHER_COLLECTIONS: [Situation; 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_finished_restore_is_not_done_for_another_collection() {
     for kind in Kind::ALL {
         let world = archived(kind).await;
@@ -83,6 +84,7 @@ async fn a_finished_restore_is_not_done_for_another_collection() {
 
 /// No object identifies the collection yet.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_killed_before_its_first_batch_overwrites_no_other_data() {
     for kind in Kind::ALL {
         let world = archived(kind).await;
@@ -137,6 +139,7 @@ async fn a_collection_that_others_create_during_a_restore_is_not_changed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn new_objects_in_other_tenants_do_not_hide_that_one_lost_its_objects() {
     for is_created_again in [true, false] {
         let world = archived(Kind::Tenants).await;

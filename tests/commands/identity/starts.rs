@@ -123,6 +123,7 @@ async fn a_second_run_exits_with_11_and_changes_nothing() {
 
 /// Two runs that start in the same instant find no job of the other one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "thorough"]
 async fn a_second_run_exits_with_11_before_the_job_of_the_first_one_exists() {
     for verb in VERBS {
         // A run of its own counts the requests before the job is created.

@@ -28,6 +28,7 @@ fn rewrites(world: &World) -> usize {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn near_duplicates_in_hfresh_are_no_damage_and_hide_none() {
     let index = json!({"rq": {"enabled": true, "rescoreLimit": 40}});
     let world = world_with(&json!({"vectorIndexType": "hfresh", "vectorIndexConfig": index}));
@@ -47,6 +48,7 @@ fn near_duplicates_in_hfresh_are_no_damage_and_hide_none() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn objects_that_duplicates_cut_off_are_rewritten_once_and_fail_no_restore() {
     for (duplicates, tries) in [(40, 1), (0, 3)] {
         let world = World::with(60);
@@ -83,6 +85,7 @@ fn objects_that_duplicates_cut_off_are_rewritten_once_and_fail_no_restore() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_drill_calls_low_recall_no_difference() {
     let world = World::with(60);
     back_up(&world, "");

@@ -51,6 +51,7 @@ fn killed_in_the_check(is_copy: bool, hole: usize) -> (World, String) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_check_continues_after_a_kill() {
     for is_copy in [false, true] {
         // The first step has 4,000 objects, and is not repeated.
@@ -64,6 +65,7 @@ fn the_check_continues_after_a_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_check_starts_over_if_the_server_has_restarted() {
     let (world, words) = killed_in_the_check(false, 0);
     world.store().crash(1);
@@ -90,6 +92,7 @@ impl Reporter for Steps {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn the_check_knows_its_total() {
     let fixture = Fixture::with_objects(4_500).start().await;
     let mut request = fixture.restore_request(&fixture.archive().await, "Copy");

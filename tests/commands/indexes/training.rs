@@ -69,6 +69,7 @@ fn assert_like_source(world: &World) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_target_is_trained_only_if_the_source_was() {
     for (limit, was_trained) in [(20, false), (1_000, false), (1_000, true)] {
         for flags in [None, Some(""), Some("--format jsonl --differential")] {
@@ -82,6 +83,7 @@ fn the_target_is_trained_only_if_the_source_was() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_training_comes_as_soon_as_the_target_holds_the_limit() {
     for is_copy in [false, true] {
         let world = source(20, true);
@@ -111,6 +113,7 @@ fn a_resumed_job_counts_what_the_earlier_run_has_written() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_unknown_source_is_trained_only_from_the_limit_on() {
     for (limit, is_due) in [(50, true), (51, false)] {
         // The quantizer comes from a patch.
@@ -159,6 +162,7 @@ fn an_alias_that_has_outlived_its_collection_does_not_prevent_the_training() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn each_tenant_is_trained_as_in_the_source() {
     let many = Vec::from_iter((0..20).map(|at| format!("i{at:02}{}", ["t", "u"][at % 2])));
     let many = Vec::from_iter(many.iter().map(String::as_str).chain(["a", "zt"]));
@@ -178,6 +182,7 @@ fn each_tenant_is_trained_as_in_the_source() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_kill_during_the_training_leaves_no_tenant_inactive_or_wrongly_trained() {
     // The prefix matches the pause of the other tenants, the update, and the end of the pause.
     for number in 1..=3 {
@@ -205,6 +210,7 @@ fn a_kill_during_the_training_leaves_no_tenant_inactive_or_wrongly_trained() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_standby_follows_the_training_of_its_source() {
     let world = with_tenants(20, &["a", "b", "ct"]);
     let sync = format!("{COPY} --sync --activate-tenants");
@@ -254,6 +260,7 @@ fn a_clear_does_not_train_on_what_applications_write_first() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_gets_another_name_keeps_its_state() {
     for (tenants, is_wanted) in [(["at", "b", "c"], true), (["a", "bt", "ct"], false)] {
         let world = with_tenants(1_000, &tenants);

@@ -66,6 +66,7 @@ fn night_opens(world: &World, files: &[PathBuf]) -> bool {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_finished_job_or_run_is_opened_once_and_again_after_damage_to_the_index() {
     let world = world_of(1);
     let files = add_history(&world);
@@ -92,6 +93,7 @@ fn another_folder_with_the_id_of_a_finished_job_is_opened() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_and_an_archive_that_appear_during_a_run_are_found() {
     let world = world_of(3);
     let (files, folder) = (add_history(&world), world.path().join("b"));

@@ -21,6 +21,7 @@ fn a_small_verified_collection_takes_16_requests_to_the_server() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_small_verified_collection_takes_at_most_40_requests_to_a_store() {
     let second_night = |collections| {
         let (world, store) = (world_of(collections), ObjectStore::start());

@@ -35,6 +35,7 @@ fn import(store: &Store) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_starts_over_after_an_import_of_all_objects() {
     for during_verification in [false, true] {
         let world = world();
@@ -71,6 +72,7 @@ fn a_backup_starts_over_after_an_import_of_all_objects() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_second_reading_accepts_another_import_only_if_every_witness_exists() {
     for (deletes, code) in [(false, 0), (true, 8)] {
         let world = world();
@@ -92,6 +94,7 @@ fn the_second_reading_accepts_another_import_only_if_every_witness_exists() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_sync_and_a_catch_up_follow_an_import_of_all_objects() {
     for flag in ["--sync", "--catch-up"] {
         let world = world();

@@ -108,6 +108,7 @@ fn another_night(world: &World, night: u64) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn seven_nights_end_with_a_fresh_archive_or_a_reason() {
     let world = World::with(OBJECTS);
 
@@ -193,6 +194,7 @@ fn seven_nights_end_with_a_fresh_archive_or_a_reason() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_night_with_repeated_interruptions_finishes_in_the_end() {
     let world = World::with(OBJECTS);
     let mut codes = Vec::new();
@@ -247,6 +249,7 @@ fn night_without_comparison(world: &World) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_night_after_an_interrupted_comparison_makes_a_new_archive() {
     for (hours, is_compared) in [(13, true), (23, true), (25, false)] {
         let world = World::with(OBJECTS);
@@ -266,6 +269,7 @@ fn the_night_after_an_interrupted_comparison_makes_a_new_archive() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn differences_of_the_last_archive_are_reported_although_a_new_one_is_made() {
     let world = World::with(OBJECTS);
     let [archive] = night_without_comparison(&world).try_into().unwrap();
@@ -282,6 +286,7 @@ fn differences_of_the_last_archive_are_reported_although_a_new_one_is_made() {
 
 /// The loop repeats the command within minutes, but one archive per night is enough.
 #[test]
+#[ignore = "thorough"]
 fn a_comparison_completed_in_the_same_night_is_not_followed_by_another_backup() {
     let world = World::with(OBJECTS);
     let before = night_without_comparison(&world);
@@ -302,6 +307,7 @@ fn a_comparison_completed_in_the_same_night_is_not_followed_by_another_backup() 
 
 /// Whether the archive of the last night is finished or given up, it does not stand for this one.
 #[test]
+#[ignore = "thorough"]
 fn the_night_after_a_killed_one_ends_with_a_current_archive() {
     for (hours, is_finished) in [(23, true), (24, false)] {
         let world = World::with(OBJECTS);
@@ -325,6 +331,7 @@ fn a_backup_that_died_days_ago_starts_over_with_a_new_date() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_in_the_loop_survives_a_kill_a_signal_and_an_unavailable_server() {
     let world = World::with(OBJECTS);
     let archive = world.run("col backup Article -o out").with(0).path();

@@ -31,6 +31,7 @@ fn nights(world: &World) -> BTreeMap<String, Vec<usize>> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn thirty_nights_keep_every_night_of_the_healthy_collections() {
     let world = World::new(Settings::default());
     let mut of_failing = Vec::new();

@@ -52,6 +52,7 @@ fn assert_verified(world: &World, is_repeated: bool) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn counts_and_versions_show_that_a_write_was_late() {
     for (moment, id) in [((2, PAGES), 1), ((1, CHECKS), 1), ((1, CHECKS), 101)] {
         let world = world();

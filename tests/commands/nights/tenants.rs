@@ -83,6 +83,7 @@ fn assert_good_night(world: &World, ended: Ended) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tenants_may_change_at_any_request() {
     let quiet = world_with(&["c", "e"], false);
     quiet.run(NIGHT).with(0);
@@ -105,6 +106,7 @@ fn tenants_may_change_at_any_request() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tenants_may_change_between_two_runs() {
     for more in ["", "--tenant *", "--differential"] {
         let (world, night) = (world_with(&["e"], false), format!("{NIGHT} {more}"));
@@ -120,6 +122,7 @@ fn tenants_may_change_between_two_runs() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_tenant_ends_as_the_application_has_left_it() {
     for is_automatic in [false, true] {
         let world = world_with(&["e"], is_automatic);
@@ -138,6 +141,7 @@ fn every_tenant_ends_as_the_application_has_left_it() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_activated_tenant_that_is_written_to_stays_active() {
     let world = world_with(&["e"], false);
     world.run_killed(
@@ -157,6 +161,7 @@ fn an_activated_tenant_that_is_written_to_stays_active() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_time_in_the_future_keeps_no_tenant_active_and_hides_no_write() {
     let world = world_with(&["e"], false);
     let objects = world.store().dump(NAME);
@@ -191,6 +196,7 @@ fn an_insertion_behind_the_last_listing_keeps_a_tenant_active() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_import_into_one_tenant_leaves_the_collection_identifiable() {
     for inactive in [&[][..], &["b", "c", "d", "e"]] {
         let world = world_with(inactive, false);
@@ -202,6 +208,7 @@ fn an_import_into_one_tenant_leaves_the_collection_identifiable() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_archive_without_a_deactivated_tenant_says_so_and_replaces_no_complete_one() {
     let world = world_with(&[], false);
     let key = world.run("key new key").with(0).stdout;
@@ -238,6 +245,7 @@ fn an_archive_without_a_deactivated_tenant_says_so_and_replaces_no_complete_one(
 }
 
 #[test]
+#[ignore = "thorough"]
 fn half_of_a_deactivated_tenant_never_passes_for_all_of_it() {
     for (flag, code) in [("--skip-inactive", 0), ("", 6)] {
         let world = world_with(&[], false);

@@ -20,6 +20,7 @@ fn night(which: &str, path: &str) -> (World, Ended) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_run_continues_without_a_collection_that_a_pattern_has_matched() {
     for path in [
         "/v1/objects?class=One",

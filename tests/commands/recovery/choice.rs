@@ -17,6 +17,7 @@ fn restored(world: &World, flags: &str) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_brings_a_whole_server_back() {
     let world = shop();
     world.run(NIGHT).with(0);
@@ -27,6 +28,7 @@ fn a_run_brings_a_whole_server_back() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_has_no_collection_that_was_deleted_before_it() {
     let world = plain(&["A", "B", "Old"]);
     world.run(NIGHT).with(0);
@@ -53,6 +55,7 @@ fn a_run_has_no_collection_that_was_deleted_before_it() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn later_runs_of_less_do_not_hide_the_night() {
     let world = plain(&["Cold", "Hot"]);
     world.run(NIGHT).with(0);
@@ -67,6 +70,7 @@ fn later_runs_of_less_do_not_hide_the_night() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_that_lacks_an_archive_is_refused_with_the_command_that_fills_the_gap() {
     let world = plain(&["A", "B", "C"]);
     world.run("col backup B -o out").with(0);
@@ -103,6 +107,7 @@ fn a_run_that_lacks_an_archive_is_refused_with_the_command_that_fills_the_gap() 
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_empty_archive_after_a_full_one_must_be_confirmed() {
     let world = plain(&["A", "B"]);
     world.run(NIGHT).with(0);
@@ -117,6 +122,7 @@ fn an_empty_archive_after_a_full_one_must_be_confirmed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_label_chooses_between_two_clusters() {
     let world = plain(&["A", "B"]);
     world.run(&format!("{NIGHT} --cluster-label old")).with(0);

@@ -61,6 +61,7 @@ fn an_archive_from_the_future_hides_and_replaces_no_other() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_last_run_is_the_one_that_came_last() {
     let future: Timestamp = "2999-01-01T02:00:00Z".parse().unwrap();
     // Earlier releases recorded no order.

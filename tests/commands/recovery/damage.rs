@@ -23,6 +23,7 @@ fn statuses(world: &World, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_printed_command_finishes_the_job_whichever_archives_are_damaged() {
     for damaged in [&["Order"][..], &["Customer"], &["Note", "Order"]] {
         let world = after_two_nights(shop());
@@ -41,6 +42,7 @@ fn the_printed_command_finishes_the_job_whichever_archives_are_damaged() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_same_command_with_resume_takes_the_older_archive_too() {
     let world = after_two_nights(shop());
     damage(&world, "Order");
@@ -79,6 +81,7 @@ fn a_merge_is_finished_by_its_printed_command() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_archive_that_cannot_be_opened_is_no_longer_listed_as_verified() {
     let world = after_two_nights(plain(&["A", "B"]));
     flip(&newest(&world, "B").join("manifest.json"));
@@ -102,6 +105,7 @@ fn an_archive_that_cannot_be_opened_is_no_longer_listed_as_verified() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn objects_of_two_archives_are_never_mixed() {
     let world = plain(&["A"]);
     world.run(NIGHT).with(0);
@@ -127,6 +131,7 @@ fn objects_of_two_archives_are_never_mixed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_damaged_base_is_replaced_together_with_its_differentials() {
     let world = plain(&["A", "B"]);
     world.run(NIGHT).with(0);

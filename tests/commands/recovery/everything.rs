@@ -24,6 +24,7 @@ fn definition_of(world: &World, name: &str) -> Value {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn everything_comes_back_after_a_kill_whatever_is_backed_up_meanwhile() {
     let old = shop();
     old.run(NIGHT).with(0);
@@ -40,6 +41,7 @@ fn everything_comes_back_after_a_kill_whatever_is_backed_up_meanwhile() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_shorter_list_and_an_exclusion_are_no_deletions() {
     let old = plain(&["Big", "Other", "V1"]);
     old.store().add_alias("Shop", "V1");
@@ -62,6 +64,7 @@ fn a_shorter_list_and_an_exclusion_are_no_deletions() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_deleted_collection_is_named_with_its_command_and_gets_no_alias() {
     let old = plain(&["Other", "V1", "V2"]);
     old.store().add_alias("Shop", "V1");
@@ -80,6 +83,7 @@ fn a_deleted_collection_is_named_with_its_command_and_gets_no_alias() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_deletion_of_half_the_server_must_be_accepted() {
     let old = plain(&["Small"]);
     old.store().fill("Big", 200, 4, 1);
@@ -105,6 +109,7 @@ fn the_deletion_of_half_the_server_must_be_accepted() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_open_loss_stops_its_collection_and_offers_both_choices() {
     let old = plain(&["Leaf", "Other"]);
     old.run(NIGHT).with(0);
@@ -131,6 +136,7 @@ fn an_open_loss_stops_its_collection_and_offers_both_choices() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn collections_that_applications_have_created_again_are_filled() {
     let old = shop();
     old.run(NIGHT).with(0);
@@ -151,6 +157,7 @@ fn collections_that_applications_have_created_again_are_filled() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_decision_holds_up_only_the_collections_that_refer_to_it() {
     let old = shop();
     old.store().fill("Used", 10, 4, 1);
@@ -181,6 +188,7 @@ fn a_decision_holds_up_only_the_collections_that_refer_to_it() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn collections_that_refer_to_each_other_come_from_one_run() {
     let old = shop();
     old.run(NIGHT).with(0);
@@ -200,6 +208,7 @@ fn collections_that_refer_to_each_other_come_from_one_run() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_archive_of_a_half_filled_collection_replaces_no_whole_one() {
     let world = plain(&["Leaf"]);
     world.run(NIGHT).with(0);
@@ -217,6 +226,7 @@ fn an_archive_of_a_half_filled_collection_replaces_no_whole_one() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn two_profiles_share_a_destination_and_keep_to_their_own_archives() {
     let (production, staging) = (plain(&["Leaf"]), World::new(Settings::default()));
     staging.store().fill("Leaf", 7, 4, 2);
@@ -257,6 +267,7 @@ fn two_profiles_share_a_destination_and_keep_to_their_own_archives() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_rollback_of_a_tenant_leaves_the_collections_without_tenants() {
     let world = shop();
     world.run(NIGHT).with(0);
@@ -271,6 +282,7 @@ fn a_rollback_of_a_tenant_leaves_the_collections_without_tenants() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_prints_its_undo_and_latest_names_the_part_that_it_passes_over() {
     let world = shop();
     world.run(NIGHT).with(0);
@@ -285,6 +297,7 @@ fn a_clear_prints_its_undo_and_latest_names_the_part_that_it_passes_over() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_collection_with_the_name_of_an_alias_is_a_decision() {
     let old = shop();
     old.run(NIGHT).with(0);

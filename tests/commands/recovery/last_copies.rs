@@ -45,6 +45,7 @@ fn accept(world: &World) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_archive_from_before_a_loss_stays_until_the_loss_is_accepted() {
     let world = plain(&["A"]);
     for objects in [10, 1, 2] {
@@ -63,6 +64,7 @@ fn the_archive_from_before_a_loss_stays_until_the_loss_is_accepted() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn of_many_losses_the_first_the_largest_and_the_last_are_held() {
     let world = plain(&["A"]);
     for objects in [4, 0, 40, 12, 3, 0] {
@@ -106,16 +108,19 @@ fn two_clusters_keep_their_archives(has_tenants: bool) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn two_clusters_at_one_address_keep_their_archives() {
     two_clusters_keep_their_archives(false);
 }
 
 #[test]
+#[ignore = "thorough"]
 fn two_clusters_with_the_same_tenants_keep_their_archives() {
     two_clusters_keep_their_archives(true);
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_collection_that_was_created_again_is_no_second_cluster() {
     let world = plain(&["A"]);
     night(&world, "");
@@ -127,6 +132,7 @@ fn a_collection_that_was_created_again_is_no_second_cluster() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn clusters_with_labels_do_not_lock_each_other() {
     for (both, second) in [
         ("", ""),
@@ -164,6 +170,7 @@ fn no_hint_names_the_archive_of_another_cluster() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_night_keeps_a_tagged_archive() {
     let world = plain(&["A"]);
     assert!(!night(&world, "--keep-tag audit").stderr.contains("warning"));

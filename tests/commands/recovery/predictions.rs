@@ -34,6 +34,7 @@ fn saved(world: World, keys: &str) -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn emptied_tenants_are_a_loss_also_beside_inactive_ones() {
     let world = saved(shop(), "activate_tenants = true");
     world.run("status").with(0);
@@ -49,6 +50,7 @@ fn emptied_tenants_are_a_loss_also_beside_inactive_ones() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn only_the_deletion_of_half_the_objects_is_a_problem() {
     let world = plain(&["A", "B"]);
     world.store().fill("Big", 200, 4, 1);
@@ -72,6 +74,7 @@ fn only_the_deletion_of_half_the_objects_is_a_problem() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_that_skips_inactive_tenants_is_good() {
     let world = saved(shop(), "skip_inactive = true");
     world.run("status").with(0);
@@ -82,6 +85,7 @@ fn a_backup_that_skips_inactive_tenants_is_good() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_reference_to_an_unsaved_collection_is_a_problem() {
     let world = saved(shop(), "activate_tenants = true\ncollections = ['Order']");
     fix(&world, "");
@@ -105,6 +109,7 @@ fn a_profile_that_saves_an_abandoned_collection_is_a_problem() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn after_a_killed_restore_the_only_problem_is_the_job() {
     let world = saved(plain(&["A", "B", "C"]), "");
     let before = contents(&world);
@@ -122,6 +127,7 @@ fn after_a_killed_restore_the_only_problem_is_the_job() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn no_fix_brings_back_the_import_that_a_replace_has_undone() {
     let world = saved(plain(&["Leaf"]), "");
     let good = world.archives("out").remove(0);
@@ -137,6 +143,7 @@ fn no_fix_brings_back_the_import_that_a_replace_has_undone() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn on_an_empty_server_the_fix_restores_the_last_state() {
     let world = plain(&["Other", "V1", "V2"]);
     world.store().add_alias("Shop", "V1");
@@ -167,6 +174,7 @@ fn follow_all(world: &World) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_fixes_of_several_losses_end_with_a_backup_of_everything() {
     for is_backed_up in [false, true] {
         let world = saved(plain(&["A", "B", "C"]), "");

@@ -93,6 +93,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_server_and_the_state_folder_are_gone() {
     let site = Site::after_a_night();
     let (new, ended) = site.restore("are gone");
@@ -101,6 +102,7 @@ fn the_server_and_the_state_folder_are_gone() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn one_collection_was_emptied_last_tuesday() {
     let site = Site::after_a_night();
     let (server, tuesday) = (&site.server, Timestamp::now());
@@ -127,6 +129,7 @@ fn one_collection_was_emptied_last_tuesday() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_newest_archive_is_damaged() {
     let site = Site::after_a_night();
     site.night();
@@ -142,6 +145,7 @@ fn the_newest_archive_is_damaged() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_bucket_was_wiped_and_undeleted() {
     let site = Site::after_a_night();
     // Without its delete markers, the bucket also has what the backup had deleted.

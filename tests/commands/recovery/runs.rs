@@ -20,6 +20,7 @@ fn run_files(world: &World) -> Vec<(String, String)> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_has_the_same_id_in_the_state_folder_and_at_the_destination() {
     let world = shop();
     world.run(NIGHT).with(0);
@@ -42,6 +43,7 @@ fn a_run_has_the_same_id_in_the_state_folder_and_at_the_destination() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_collection_that_never_had_an_archive_fails_the_check() {
     let world = shop();
     world.run("col backup --all -o out").with(6);
@@ -64,6 +66,7 @@ fn a_collection_that_never_had_an_archive_fails_the_check() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_fresh_archive_does_not_excuse_the_last_run() {
     let world = shop();
     for name in ["Customer", "Order"] {
@@ -79,6 +82,7 @@ fn a_fresh_archive_does_not_excuse_the_last_run() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_at_work_passes_the_check_and_a_killed_one_does_not() {
     let world = plain(&["A", "B"]);
     let night = "col backup --all -o out --resume";
@@ -118,6 +122,7 @@ fn a_misspelled_name_is_forgotten_when_the_command_is_corrected() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_vanished_collection_is_reported_until_it_is_retired() {
     let world = plain(&["A", "B"]);
     world.run(NIGHT).with(0);
@@ -139,6 +144,7 @@ fn a_vanished_collection_is_reported_until_it_is_retired() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_is_forgotten_with_its_last_archive() {
     let world = plain(&["A", "B"]);
     for _ in 0..3 {
@@ -149,6 +155,7 @@ fn a_run_is_forgotten_with_its_last_archive() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_emptied_collection_causes_a_warning_that_names_the_earlier_archive() {
     let world = plain(&["A", "B"]);
     assert!(!world.run(NIGHT).with(0).stderr.contains("shrunk"));

@@ -25,6 +25,7 @@ fn spoil(world: &World, tenants: &[&str]) -> (String, Vec<Dumped>) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn inactive_tenants_are_counted_saved_and_put_back() {
     let (world, tenants) = (
         with_tenants(),
@@ -56,6 +57,7 @@ fn inactive_tenants_are_counted_saved_and_put_back() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn after_a_kill_every_way_on_deactivates_the_tenant() {
     for request in [SET_TENANTS, WRITE] {
         for way in ["jobs resume ID", "jobs cancel ID --force", "SAME --restart"] {
@@ -97,6 +99,7 @@ fn a_kill_before_the_question_confirms_nothing() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_tenant_must_be_active_in_a_collection_that_is_only_referred_to() {
     let world = with_tenants();
     let author = json!({"class": "Author", "multiTenancyConfig": {"enabled": true}});

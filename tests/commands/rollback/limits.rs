@@ -27,6 +27,7 @@ fn spoil(world: &World, numbers: std::ops::Range<usize>) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_replace_makes_room_with_the_objects_that_its_plan_has_counted() {
     for transport in ["rest", "grpc"] {
         let world = limited(25);
@@ -42,6 +43,7 @@ fn a_replace_makes_room_with_the_objects_that_its_plan_has_counted() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_replace_at_the_limit_keeps_an_object_that_is_newer_than_its_plan() {
     let world = limited(25);
     let restore = back_up(&world, "") + " --replace --force --resume";

@@ -12,6 +12,7 @@ fn collections(world: &World) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn retention_checks_and_restores_follow_a_switch_and_a_return() {
     let world = World::with(10);
     world.store().fill("Another", 8, 4, 1);

@@ -88,6 +88,7 @@ fn references_are_put_back_for_several_objects_at_a_time() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_existing_object_has_references_at_every_request_and_needs_none_of_its_own() {
     let over_rest = ("archive", "--replace --transport rest");
     for (source, flags) in OVERWRITES.into_iter().chain([over_rest]) {
@@ -123,6 +124,7 @@ fn an_existing_object_has_references_at_every_request_and_needs_none_of_its_own(
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_is_written_between_the_passes_gets_no_archived_references() {
     for (source, flags) in OVERWRITES {
         let world = linked();
@@ -143,6 +145,7 @@ fn an_object_that_is_written_between_the_passes_gets_no_archived_references() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn references_to_missing_objects_are_added_by_a_resume_and_by_a_cancellation() {
     let verbs = ["resume", "cancel"].into_iter();
     for (verb, (source, flags)) in verbs.flat_map(|verb| OVERWRITES.map(|it| (verb, it))) {
@@ -173,6 +176,7 @@ fn references_to_missing_objects_are_added_by_a_resume_and_by_a_cancellation() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_refers_to_an_inactive_tenant_stays_as_it_is() {
     let world = World::new(Settings::default());
     for name in ["Author", "Article"] {
@@ -226,6 +230,7 @@ fn an_object_that_is_changed_after_an_interrupted_write_is_reported_without_its_
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_centroid_is_computed_after_the_objects_that_it_refers_to_are_overwritten() {
     let world = World::new(Settings {
         modules: vec!["ref2vec-centroid".to_owned()],
@@ -305,6 +310,7 @@ fn an_object_that_is_deleted_between_the_passes_does_not_count_as_added() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_that_may_not_add_references_says_how_to_add_them() {
     let world = linked();
     import(&world, "", &[0], &json!({}));

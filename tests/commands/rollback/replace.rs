@@ -29,6 +29,7 @@ fn dump(world: &World) -> Vec<Dumped> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
     let world = with_tenants();
     let restore = back_up(&world, "") + " --replace --tenant a --verify";
@@ -75,6 +76,7 @@ fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn what_is_written_after_the_question_is_not_deleted() {
     for place in ["", "--checkpoint shared"] {
         let world = World::with(10);
@@ -92,6 +94,7 @@ fn what_is_written_after_the_question_is_not_deleted() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tenants_that_the_backup_did_not_read_are_not_touched() {
     let world = with_tenants();
     world.store().set_activity("Article", "b", Activity::Cold);
@@ -111,6 +114,7 @@ fn tenants_that_the_backup_did_not_read_are_not_touched() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_was_empty_is_emptied() {
     let world = with_tenants();
     for it in dump(&world) {
@@ -124,6 +128,7 @@ fn a_tenant_that_was_empty_is_emptied() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_backup_before_it_undoes_it() {
     let world = with_tenants();
     let restore = back_up(&world, "");
@@ -148,6 +153,7 @@ fn the_backup_before_it_undoes_it() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn what_is_written_after_the_question_is_not_overwritten() {
     for flags in ["", "--backup-to before"] {
         let world = World::with(10);
@@ -162,6 +168,7 @@ fn what_is_written_after_the_question_is_not_overwritten() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_partial_or_damaged_archive_changes_nothing() {
     let world = with_tenants();
     let partial = [
@@ -218,6 +225,7 @@ fn a_partial_or_damaged_archive_changes_nothing() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn requests_grow_with_pages() {
     let world = World::with(1_000);
     let (expected, restore) = (dump(&world), back_up(&world, "--batch-size 250"));
@@ -248,6 +256,7 @@ fn a_merge_says_how_many_other_objects_stay() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
     // Another machine does not know of the job, and cannot mark its archive.
     for is_marked in [true, false] {

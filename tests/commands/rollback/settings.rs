@@ -26,6 +26,7 @@ fn automatic(has_quantizer: bool) -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_a_merge_and_a_replace_update_no_schema() {
     let world = automatic(true);
     let restore = back_up(&world, "--block-writes");
@@ -41,6 +42,7 @@ fn a_backup_a_merge_and_a_replace_update_no_schema() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_and_a_clear_block_writes_without_an_update_of_the_schema() {
     let world = automatic(true);
     world.run("col copy Article Copy --block-writes").with(0);
@@ -91,6 +93,7 @@ fn a_tenant_that_is_created_during_a_block_is_reported() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_new_collection_has_its_final_settings_from_the_start() {
     let world = automatic(false);
     let restore = back_up(&world, "") + " --resume";
@@ -103,6 +106,7 @@ fn a_new_collection_has_its_final_settings_from_the_start() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_is_deleted_while_its_batch_waits_is_not_created_again() {
     for flags in ["--replace", "--merge"] {
         let world = automatic(false);

@@ -15,6 +15,7 @@ fn aliased(world: &World) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_alias_moves_after_a_question_and_the_printed_request_returns() {
     let world = with_tenants();
     world.store().set_activity("Article", "b", Activity::Cold);
@@ -47,6 +48,7 @@ fn the_alias_moves_after_a_question_and_the_printed_request_returns() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn no_alias_moves_if_one_collection_is_incomplete() {
     let world = World::with(10);
     world.store().fill("Author", 5, 4, 1);
@@ -79,6 +81,7 @@ fn an_alias_that_somebody_has_moved_is_left_alone() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restart_does_not_delete_what_applications_use() {
     let world = World::with(10);
     let restore = switch(&world) + " --force";
@@ -90,6 +93,7 @@ fn a_restart_does_not_delete_what_applications_use() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_collection_that_somebody_has_put_behind_the_alias_is_neither_overwritten_nor_deleted() {
     let world = World::with(30);
     let restore = switch(&world) + " --force --batch-size 10";
@@ -111,6 +115,7 @@ fn a_collection_that_somebody_has_put_behind_the_alias_is_neither_overwritten_no
 }
 
 #[test]
+#[ignore = "thorough"]
 fn what_would_show_a_partial_result_is_refused() {
     let world = with_tenants();
     let restore = switch(&world) + " --force";

@@ -62,6 +62,7 @@ fn bad_gateway() -> Fault {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_batch_that_waits_spares_what_applications_do_meanwhile() {
     for flags in ["--replace", "--merge --on-conflict newer"] {
         for transport in ["rest", "grpc"] {
@@ -136,6 +137,7 @@ fn overwrite_keeps_its_meaning() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn its_own_writes_with_unknown_outcomes_are_no_conflict() {
     // The second request carries the nudges.
     for lost in [1..=1, 1..=2] {
@@ -155,6 +157,7 @@ fn its_own_writes_with_unknown_outcomes_are_no_conflict() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resume_brings_back_no_object_that_was_deleted_after_the_job_saw_it() {
     for (flags, is_all_seen) in [
         ("--replace --batch-size 4", true),
@@ -177,6 +180,7 @@ fn a_resume_brings_back_no_object_that_was_deleted_after_the_job_saw_it() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn requests_are_small_once_another_writer_has_been_seen() {
     let writes = |action| {
         let (world, restore) = behind_its_archive(400);
@@ -197,6 +201,7 @@ fn requests_are_small_once_another_writer_has_been_seen() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_vanishes_without_an_outage_is_named_and_not_written_again() {
     for flags in ["", "--verify"] {
         vanishes_during_a_restore(flags);
@@ -227,6 +232,7 @@ fn vanishes_during_a_restore(flags: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_is_deleted_from_the_target_of_a_merging_copy_stays_deleted() {
     for nodes in [1, 3] {
         let (store, mut definition) = (

@@ -70,6 +70,7 @@ fn assert_copied(world: &World) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn centroids_are_copied_and_indexed_after_a_lost_reply() {
     for words in ["col copy Bed Copy", MOVE, SYNC] {
         let world = garden();
@@ -83,6 +84,7 @@ fn centroids_are_copied_and_indexed_after_a_lost_reply() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn centroids_are_restored_after_two_kills() {
     for second in 1..=4 {
         let world = garden();
@@ -110,6 +112,7 @@ fn a_merge_that_keeps_existing_objects_copies_centroids() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_sync_that_is_killed_around_a_centroid_continues() {
     for moment in [Moment::Before, Moment::After] {
         let world = garden();
@@ -122,6 +125,7 @@ fn a_sync_that_is_killed_around_a_centroid_continues() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn verify_fails_if_the_target_stores_something_else() {
     for words in [MOVE, SYNC] {
         let world = garden();
@@ -134,6 +138,7 @@ fn verify_fails_if_the_target_stores_something_else() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn verify_accepts_a_computed_vector_only_where_the_original_has_none() {
     for (vector, code) in [(None, 0), (Some([9.0; 4]), 13)] {
         for words in [

@@ -79,11 +79,13 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_first_sync_survives_a_kill() {
     kill_at_every_request(&Sites::with(12, &[]), "first sync");
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_first_sync_of_tenants_survives_a_kill() {
     let sites = Sites::with(9, &["a", "b", "c"]);
     sites
@@ -94,6 +96,7 @@ fn the_first_sync_of_tenants_survives_a_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_later_sync_survives_a_kill() {
     let sites = Sites::synced(12, &["a", "b", "c"]);
     let source = sites.source.store();

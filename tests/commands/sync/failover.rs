@@ -25,6 +25,7 @@ fn retitle(world: &World, objects: std::ops::Range<usize>, title: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restored_source_does_not_roll_its_standby_back() {
     for (tenants, is_physical) in [(&[][..], false), (&["a", "b"], false), (&[], true)] {
         let sites = Sites::synced(20, tenants);
@@ -47,6 +48,7 @@ fn a_restored_source_does_not_roll_its_standby_back() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_import_of_all_objects_is_followed_and_its_undoing_is_not() {
     let sites = Sites::synced(6, &["a"]);
     let source = sites.source.store();
@@ -62,6 +64,7 @@ fn an_import_of_all_objects_is_followed_and_its_undoing_is_not() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_sync_with_a_new_collection_leaves_promoted_standbys_alone() {
     for promoted in ["Article", "Author"] {
         let sites = Sites::empty();
@@ -102,6 +105,7 @@ fn a_tenant_is_not_deleted_in_a_collection_that_has_replaced_the_standby() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_failback_stops_at_the_writes_that_never_reached_the_standby() {
     let sites = Sites::synced(40, &["a", "b"]);
     retitle(&sites.source, 0..1, "unsynced");
@@ -129,6 +133,7 @@ fn a_failback_stops_at_the_writes_that_never_reached_the_standby() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_interrupted_sync_does_not_block_the_way_back() {
     let sites = Sites::synced(4, &[]);
     retitle(&sites.source, 0..1, "unsynced");
@@ -143,6 +148,7 @@ fn an_interrupted_sync_does_not_block_the_way_back() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_standby_without_its_record_is_adopted_after_a_comparison() {
     let sites = Sites::synced(30, &["a", "b"]);
     sites.source.store().fill("Article", 2, 4, 2);

@@ -126,6 +126,7 @@ impl History {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_sync_of_a_random_history_leaves_an_equal_standby() {
     let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
     (0..if is_whole { 40 } else { 4 }).for_each(History::run);

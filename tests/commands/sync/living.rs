@@ -17,6 +17,7 @@ fn copy(sites: &Sites, collections: &str, flags: &str) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tenants_come_sleep_and_go_during_a_copy_and_a_first_sync() {
     for flags in ["--verify", "--sync --max-deletes 4"] {
         let sites = Sites::with(32, &TENANTS);
@@ -37,6 +38,7 @@ fn tenants_come_sleep_and_go_during_a_copy_and_a_first_sync() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_that_cannot_read_a_tenant_any_more_is_no_success() {
     let sites = Sites::with(32, &TENANTS);
     let source = sites.source.store().clone();
@@ -54,6 +56,7 @@ fn a_copy_that_cannot_read_a_tenant_any_more_is_no_success() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_sync_survives_the_loss_of_one_tenant_after_the_other() {
     let sites = Sites::synced(8, &TENANTS);
     sites.source.store().fill("Article", 32, 4, 2);
@@ -90,6 +93,7 @@ fn a_tenant_that_the_key_no_longer_sees_stays() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_matched_collection_that_is_deleted_does_not_stop_the_others() {
     for (is_standby, code) in [(true, 0), (false, 3)] {
         let sites = Sites::with(4, &[]);
@@ -114,6 +118,7 @@ fn a_matched_collection_that_is_deleted_does_not_stop_the_others() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_few_deletions_in_a_small_collection_pass_the_default_limit() {
     let sites = Sites::synced(8, &[]);
     let (source, objects) = (sites.source.store(), sites.source.store().dump("Article"));
@@ -125,6 +130,7 @@ fn a_few_deletions_in_a_small_collection_pass_the_default_limit() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn expired_objects_do_not_count_as_deletions() {
     for field in ["_creationTimeUnix", "_lastUpdateTimeUnix", "seen"] {
         let [source, standby] = [(); 2].map(|()| {
@@ -161,6 +167,7 @@ fn expired_objects_do_not_count_as_deletions() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_sample_finds_changes_without_new_times() {
     let sites = Sites::synced(150, &[]);
     let source = sites.source.store();
@@ -172,6 +179,7 @@ fn a_sample_finds_changes_without_new_times() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_alias_moves_between_standbys_and_is_not_taken_from_others() {
     let sites = Sites::with(2, &[]);
     let (source, standby, words) = (
@@ -192,6 +200,7 @@ fn an_alias_moves_between_standbys_and_is_not_taken_from_others() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_reference_to_a_deleted_object_fails_no_sync_and_no_drill() {
     let sites = Sites::with(3, &["a"]);
     let (source, id) = (sites.source.store(), |at| sample_id("Article", 1, at));
@@ -241,6 +250,7 @@ fn a_reference_to_a_deleted_object_fails_no_sync_and_no_drill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_that_has_deactivated_all_its_tenants_is_resumed() {
     for flags in ["--resume", "--sync"] {
         let sites = Sites::with(4, &["a", "b"]);

@@ -12,6 +12,7 @@ const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const PROMOTED: &str = "is no longer a standby";
 
 #[test]
+#[ignore = "thorough"]
 fn a_later_sync_writes_only_what_has_changed() {
     for transport in ["rest", "grpc"] {
         let sites = Sites::synced(100, &[]);
@@ -53,6 +54,7 @@ fn a_later_sync_writes_only_what_has_changed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn verify_finds_a_single_change_without_a_new_time() {
     let sites = Sites::synced(300, &[]);
     let source = sites.source.store();
@@ -67,6 +69,7 @@ fn verify_finds_a_single_change_without_a_new_time() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
     type Write = fn(&World);
     let writes: [(Write, &str); 6] = [
@@ -110,6 +113,7 @@ fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_write_to_the_standby_during_a_sync_is_kept() {
     let sites = Sites::synced(30, &[]);
     let (source, standby) = (sites.source.store(), sites.standby.store().clone());
@@ -130,6 +134,7 @@ fn a_write_to_the_standby_during_a_sync_is_kept() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_write_to_the_very_batch_of_a_killed_sync_is_kept() {
     let sites = Sites::synced(10, &[]);
     let object = &sites.source.store().dump("Article")[0];
@@ -142,6 +147,7 @@ fn a_write_to_the_very_batch_of_a_killed_sync_is_kept() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_target_without_the_right_record_is_refused() {
     let sites = Sites::synced(10, &[]);
     sites.sync_without_writes("--state-dir other", 8, "has no record");
@@ -167,6 +173,7 @@ fn a_target_without_the_right_record_is_refused() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_standby_is_created_again_only_if_it_is_missing() {
     let sites = Sites::synced(10, &[]);
     drop_collection(&sites.standby, "Article");
@@ -180,6 +187,7 @@ fn a_standby_is_created_again_only_if_it_is_missing() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn deletions_are_counted_before_the_first_write() {
     let sites = Sites::synced(100, &["a", "b", "c", "d"]);
     let source = sites.source.store();
@@ -202,6 +210,7 @@ fn deletions_are_counted_before_the_first_write() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_source_that_was_created_again_does_not_empty_the_standby() {
     let sites = Sites::synced(20, &[]);
     drop_collection(&sites.source, "Article");
@@ -218,6 +227,7 @@ fn a_source_that_was_created_again_does_not_empty_the_standby() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn inactive_tenants_are_followed_or_left_as_they_are() {
     let names: Vec<String> = (0..20).map(|number| format!("t{number:02}")).collect();
     let sites = Sites::synced(40, &names.iter().map(String::as_str).collect::<Vec<_>>());
@@ -247,6 +257,7 @@ fn inactive_tenants_are_followed_or_left_as_they_are() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
     let sites = Sites::with(10, &[]);
     let metric = |name: &str| {
@@ -293,6 +304,7 @@ fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_is_changed_and_then_deleted_during_a_sync_does_not_stay_outdated() {
     for (limit, code, left) in [(0, 15, 20), (1, 0, 19)] {
         let sites = Sites::synced(20, &[]);
@@ -327,6 +339,7 @@ fn add_note(sites: &Sites, tenant: &str, number: u64) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_group_keeps_its_references_and_may_grow() {
     let sites = Sites::synced(4, &["a"]);
     let (source, words) = (sites.source.store(), sites.words("A*", ""));
@@ -353,6 +366,7 @@ fn a_group_keeps_its_references_and_may_grow() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_stale_replica_neither_deletes_from_the_standby_nor_looks_like_a_promotion() {
     let [source, standby] = [Store::cluster(3), Store::cluster(3)];
     let sites = Sites {

@@ -24,6 +24,7 @@ fn rewrite(sites: &Sites, count: usize, title: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_rollback_of_one_tenant_counts_as_a_loss_and_its_import_does_not() {
     let sites = Sites::synced(20, &["a", "b"]);
     for title in ["yesterday", "today"] {
@@ -75,6 +76,7 @@ fn transfer(sites: &Sites, collections: &str, is_copy: bool) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_reference_to_a_deleted_object_fails_no_copy_and_no_restore() {
     for is_copy in [true, false] {
         for activity in [Activity::Hot, Activity::Cold] {

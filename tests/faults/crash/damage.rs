@@ -134,26 +134,31 @@ async fn flipped_bits_do_no_harm(case: Case) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn after_a_flipped_bit_in_sled_a_backup_is_correct_or_fails() {
     flipped_bits_do_no_harm(backup_case(Format::Json, StoreKind::Sled).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn after_a_flipped_bit_in_the_file_store_a_backup_is_correct_or_fails() {
     flipped_bits_do_no_harm(backup_case(Format::Jsonl, StoreKind::File).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn after_a_flipped_bit_in_sled_a_restore_is_correct_or_fails() {
     flipped_bits_do_no_harm(restore_case(StoreKind::Sled).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn after_a_flipped_bit_in_the_file_store_a_restore_is_correct_or_fails() {
     flipped_bits_do_no_harm(restore_case(StoreKind::File).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_missing_journal_is_reported() {
     for store in [StoreKind::Sled, StoreKind::File] {
         for case in [
@@ -205,6 +210,7 @@ async fn a_journal_older_than_the_archive_loses_or_duplicates_no_object() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_journal_older_than_the_collection_loses_or_duplicates_no_object() {
     let (_folder, archive, objects) = archive_of(OBJECTS, Format::Json, 25).await;
     let scene = Scene::new(Deed::Restore(archive), StoreKind::File, 1);
@@ -237,6 +243,7 @@ async fn a_journal_older_than_the_collection_loses_or_duplicates_no_object() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn an_unfinished_archive_that_is_missing_shorter_or_replaced_is_refused() {
     for format in [Format::Json, Format::Jsonl] {
         let case = backup_case(format, StoreKind::File).await;
@@ -266,6 +273,7 @@ async fn an_unfinished_archive_that_is_missing_shorter_or_replaced_is_refused() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn data_after_the_last_commit_is_removed() {
     for format in [Format::Json, Format::Jsonl] {
         let case = backup_case(format, StoreKind::Sled).await;

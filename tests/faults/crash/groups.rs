@@ -183,16 +183,19 @@ async fn groups_end_alike(store: StoreKind, workers: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_group_with_references_has_the_same_result_with_the_file_store() {
     groups_end_alike(StoreKind::File, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_group_with_references_and_four_lanes_has_the_same_result_with_sled() {
     groups_end_alike(StoreKind::Sled, 4).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_group_under_new_names_equals_its_archives() {
     let folder = memory_folder();
     let server = server().await;
@@ -221,6 +224,7 @@ async fn a_group_under_new_names_equals_its_archives() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_group_that_moves_has_the_same_result_from_every_moment() {
     let sandbox = server().await;
     let end = dump(&sandbox);

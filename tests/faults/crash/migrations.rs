@@ -92,6 +92,7 @@ async fn migrations_have_the_same_result(definition: Value, store: StoreKind, wo
 
 /// The second run writes the first batch again, which changes the creation times that identify the target.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_copy_of_tenants_that_is_stopped_twice_in_its_first_batch_finishes() {
     let scene = Scene::new(Deed::Copy, File, 1).over(Transport::Rest);
     let (_, pictures) = scene.photographed(&server(&with_tenants()).await).await;
@@ -114,8 +115,9 @@ async fn a_copy_of_tenants_that_is_stopped_twice_in_its_first_batch_finishes() {
 }
 
 macro_rules! every_crash_of_a {
-    ($($name:ident: $run:expr;)*) => {
+    ($($(#[$mark:meta])* $name:ident: $run:expr;)*) => {
         $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        $(#[$mark])*
         async fn $name() { $run.await })*
     };
 }
@@ -123,8 +125,12 @@ macro_rules! every_crash_of_a {
 use StoreKind::{File, Sled};
 
 every_crash_of_a! {
+    #[ignore = "thorough"]
     migration_of_one_lane_with_sled_comes_to_the_same_end: migrations_have_the_same_result(sample_definition(COLLECTION), Sled, 1);
+    #[ignore = "thorough"]
     migration_of_four_lanes_with_a_file_comes_to_the_same_end: migrations_have_the_same_result(sample_definition(COLLECTION), File, 4);
+    #[ignore = "thorough"]
     migration_of_tenants_with_a_file_comes_to_the_same_end: migrations_have_the_same_result(with_tenants(), File, 1);
+    #[ignore = "thorough"]
     migration_of_tenants_on_four_lanes_with_sled_comes_to_the_same_end: migrations_have_the_same_result(with_tenants(), Sled, 4);
 }

@@ -261,6 +261,7 @@ async fn batches_of_a_document_are_committed_in_the_order_of_their_places() {
 
 /// The state directory has free space for a limited number of checks, and none afterwards.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_full_state_directory_stops_the_run_before_the_next_commit_and_a_resume_finishes() {
     use std::sync::atomic::AtomicUsize;
     let sandbox = sandbox_with(COLLECTION, 200).await;

@@ -267,8 +267,9 @@ impl Picture {
 }
 
 macro_rules! every_crash_of_a {
-    ($($name:ident: $run:expr;)*) => {
+    ($($(#[$mark:meta])* $name:ident: $run:expr;)*) => {
         $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        $(#[$mark])*
         async fn $name() { $run.await })*
     };
 }
@@ -279,30 +280,48 @@ use StoreKind::{File, Sled};
 use Transport::{Grpc, Rest};
 
 every_crash_of_a! {
+    #[ignore = "thorough"]
     backup_of_one_lane_with_sled_comes_to_the_same_end: backups_have_the_same_result((Json, Zstd), Sled, 1, Grpc);
+    #[ignore = "thorough"]
     backup_of_one_lane_with_a_file_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Plain), File, 1, Grpc);
+    #[ignore = "thorough"]
     backup_of_four_lanes_with_sled_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Zstd), Sled, 4, Grpc);
+    #[ignore = "thorough"]
     backup_of_four_lanes_with_a_file_comes_to_the_same_end: backups_have_the_same_result((Json, Plain), File, 4, Grpc);
+    #[ignore = "thorough"]
     restore_of_one_lane_with_sled_comes_to_the_same_end: restores_have_the_same_result((Json, 8 * BATCH), Sled, 1, Grpc);
+    #[ignore = "thorough"]
     restore_of_one_lane_with_a_file_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 8 * BATCH), File, 1, Grpc);
+    #[ignore = "thorough"]
     restore_of_four_lanes_with_sled_comes_to_the_same_end: restores_have_the_same_result((Jsonl, BATCH), Sled, 4, Grpc);
+    #[ignore = "thorough"]
     restore_of_four_lanes_with_a_file_comes_to_the_same_end: restores_have_the_same_result((Json, BATCH), File, 4, Grpc);
+    #[ignore = "thorough"]
     backup_of_one_lane_over_rest_comes_to_the_same_end: backups_have_the_same_result((Json, Zstd), File, 1, Rest);
+    #[ignore = "thorough"]
     backup_of_four_lanes_over_rest_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Plain), File, 4, Rest);
+    #[ignore = "thorough"]
     restore_of_one_lane_over_rest_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 8 * BATCH), File, 1, Rest);
+    #[ignore = "thorough"]
     restore_of_four_lanes_over_rest_comes_to_the_same_end: restores_have_the_same_result((Json, BATCH), File, 4, Rest);
+    #[ignore = "thorough"]
     copy_of_one_lane_with_sled_comes_to_the_same_end: copies_have_the_same_result(Sled, 1, Grpc);
+    #[ignore = "thorough"]
     copy_of_one_lane_over_rest_comes_to_the_same_end: copies_have_the_same_result(File, 1, Rest);
+    #[ignore = "thorough"]
     copy_of_four_lanes_with_sled_comes_to_the_same_end: copies_have_the_same_result(Sled, 4, Rest);
+    #[ignore = "thorough"]
     copy_of_four_lanes_with_a_file_comes_to_the_same_end: copies_have_the_same_result(File, 4, Grpc);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn every_object_refused_over_grpc_is_listed_once_whenever_a_restore_is_resumed() {
     every_refused_object_is_listed_once(Grpc).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn every_object_refused_over_rest_is_listed_once_whenever_a_restore_is_resumed() {
     every_refused_object_is_listed_once(Rest).await;
 }

@@ -95,6 +95,7 @@ async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_replacement_comes_to_the_same_end() {
     for tenants in [None, Some(Activity::Hot), Some(Activity::Cold)] {
         goes_back(tenants, |it| it.replace(true)).await;
@@ -102,6 +103,7 @@ async fn a_replacement_comes_to_the_same_end() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_switch_comes_to_the_same_end() {
     for tenants in [None, Some(Activity::Hot)] {
         goes_back(tenants, |it| {

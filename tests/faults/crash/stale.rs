@@ -116,6 +116,7 @@ async fn an_unfinished_job_is_an_error_without_resume() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn unrelated_unfinished_jobs_are_not_changed() {
     let (scene, sandbox) = killed_backup(document()).await;
     sandbox.store().fill("Author", 60, 8, 2);
@@ -150,6 +151,7 @@ async fn a_resume_with_other_settings_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_resume_from_another_archive_is_refused() {
     let (_folder, scene, sandbox) = killed_restore(Transport::Grpc).await;
     let request = scene.restore_request(&sandbox.connection());
@@ -196,6 +198,7 @@ fn cut(path: &Path, bytes: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn the_trailer_of_an_archive_lists_the_objects_of_every_run() {
     for deed in [document(), folder()] {
         let (scene, sandbox) = killed_backup(deed).await;
@@ -213,6 +216,7 @@ async fn the_trailer_of_an_archive_lists_the_objects_of_every_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_resume_deletes_nothing_from_a_partly_restored_collection() {
     for transport in [Transport::Grpc, Transport::Rest] {
         nothing_is_taken_away(transport).await;
@@ -248,6 +252,7 @@ async fn nothing_is_taken_away(transport: Transport) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_resume_keeps_the_ranges_of_lanes_with_any_number_of_workers() {
     for workers in [1, 2, 7] {
         let mut scene = Scene::new(document(), StoreKind::Sled, 4);
@@ -290,6 +295,7 @@ async fn keys_in(archive: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_job_without_state_is_reported_and_not_resumed() {
     for damage in ["", "{\"version\":1", "{\"version\":99}"] {
         let (scene, sandbox) = killed_backup(document()).await;

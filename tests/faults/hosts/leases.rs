@@ -68,6 +68,7 @@ pub fn from_elsewhere(heartbeat: &str) -> [(&'static str, Value); 3] {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_second_host_is_refused_while_the_first_one_is_running() {
     let world = World::with(230);
     let first = world.start_held(BACKUP, 3, PAGES);
@@ -102,6 +103,7 @@ fn a_backup_of_another_collection_does_not_wait() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_remains_of_a_lost_host_are_deleted_with_a_warning_after_its_lease_expired() {
     for (format, ending) in [("json", ".json"), ("jsonl", "")] {
         let words = format!("{BACKUP} --format {format}");
@@ -126,6 +128,7 @@ fn the_remains_of_a_lost_host_are_deleted_with_a_warning_after_its_lease_expired
 
 /// Nothing proves that its run has ended.
 #[test]
+#[ignore = "thorough"]
 fn an_unfinished_archive_without_a_lease_is_reported_and_kept() {
     for format in ["json", "jsonl"] {
         let words = format!("{BACKUP} --format {format}");
@@ -163,6 +166,7 @@ fn an_unfinished_archive_of_a_known_job_is_not_reported() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_does_not_wait_for_a_killed_process_on_the_same_host() {
     for page in 1..=6 {
         let world = lost(BACKUP, page);
@@ -174,6 +178,7 @@ fn a_run_does_not_wait_for_a_killed_process_on_the_same_host() {
 
 /// Somebody runs the same backup with another state directory.
 #[test]
+#[ignore = "thorough"]
 fn the_unfinished_archive_of_a_job_that_can_be_resumed_from_another_state_directory_is_kept() {
     for format in ["json", "jsonl"] {
         let words = format!("{BACKUP} --format {format}");
@@ -212,6 +217,7 @@ fn a_job_of_this_state_directory_is_resumed_however_old_its_lease_is() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_stopped_job_blocks_no_other_run_and_its_archive_is_kept_for_a_day() {
     let world = World::with(230);
     let first = world.start_held(&format!("{BACKUP} --grace 1ms"), 3, PAGES);
@@ -276,6 +282,7 @@ fn an_unreadable_lease_is_reported_and_kept() {
 
 /// All runs start at the same time, and none finishes before the others have checked the leases.
 #[test]
+#[ignore = "thorough"]
 fn if_several_runs_start_at_once_only_one_continues() {
     for _ in 0..5 {
         let world = World::with(230);
@@ -306,6 +313,7 @@ fn if_several_runs_start_at_once_only_one_continues() {
 
 /// Simulates a run that was suspended for longer than the lease time. Another run has deleted its unfinished archive.
 #[test]
+#[ignore = "thorough"]
 fn a_run_that_was_replaced_stops_and_its_job_starts_over() {
     for format in ["json", "jsonl"] {
         let words = format!("{BACKUP} --format {format}");

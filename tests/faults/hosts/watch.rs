@@ -49,6 +49,7 @@ fn ago(seconds: i64) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_remains_of_a_lost_run_are_deleted_after_the_lease_time_whatever_its_clock_said() {
     for skew in SKEWS {
         let world = lost(BACKUP, 3);
@@ -60,6 +61,7 @@ fn the_remains_of_a_lost_run_are_deleted_after_the_lease_time_whatever_its_clock
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_that_renews_its_lease_is_active_whatever_its_clock_says() {
     for skew in SKEWS {
         let world = lost(BACKUP, 3);

@@ -2,6 +2,7 @@
 //! The result must be that of an undisturbed run.
 
 mod moments;
+mod once;
 mod replica_crashes;
 mod searches;
 mod signals;

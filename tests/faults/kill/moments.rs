@@ -145,12 +145,14 @@ fn archive(snapshot: &Snapshot) -> (tempfile::TempDir, PathBuf) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_to_a_plain_document_survives_every_kill() {
     survive(&Case::backup("--workers 1"), &collection(), 6, 1);
     survive(&Case::backup("--workers 4"), &collection(), 6, 2);
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_to_a_compressed_document_survives_every_kill() {
     survive(
         &Case::backup("--compression zstd --workers 1"),
@@ -167,6 +169,7 @@ fn a_backup_to_a_compressed_document_survives_every_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_to_a_folder_survives_every_kill() {
     survive(
         &Case::backup("--format jsonl --workers 1"),
@@ -183,6 +186,7 @@ fn a_backup_to_a_folder_survives_every_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_survives_every_kill() {
     let snapshot = collection();
     let (_folder, archive) = archive(&snapshot);
@@ -191,11 +195,13 @@ fn a_restore_survives_every_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_by_recreation_survives_a_kill_at_each_of_its_requests() {
     survive_all(&Case::clear(""), &collection());
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_by_id_survives_every_kill() {
     survive(
         &Case::clear("--method by-id --workers 1"),
@@ -212,6 +218,7 @@ fn a_clear_by_id_survives_every_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_that_deletes_the_definition_too_survives_a_kill_at_each_of_its_requests() {
     let case = Case {
         words: "col clear Article --force --delete-schema".to_owned(),
@@ -241,6 +248,7 @@ fn a_resume_creates_a_collection_that_was_deleted_before_a_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_that_is_killed_repeatedly_finishes_in_the_end() {
     let snapshot = World::with(4 * OBJECTS).store().snapshot();
     let (_folder, archive) = archive(&snapshot);

@@ -47,6 +47,7 @@ fn finish(world: &World, words: &str) -> bool {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn only_the_batch_in_flight_is_written_again() {
     for words in [RESTORE, COPY, &format!("{COPY} --sync")] {
         for (number, request) in [(3, BATCH), (1, FLUSH), (3, FLUSH)] {
@@ -60,6 +61,7 @@ fn only_the_batch_in_flight_is_written_again() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_crash_between_two_attempts_loses_nothing() {
     let world = cluster("hnsw").over_rest();
     world.run_killed(RESTORE, 3, BATCH, Moment::Before);
@@ -70,6 +72,7 @@ fn a_crash_between_two_attempts_loses_nothing() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_second_crash_of_a_node_is_noticed_too() {
     let world = cluster("hnsw");
     crash_at(&world, 1, FLUSH);
@@ -88,6 +91,7 @@ fn batches_are_sent_at_level_all() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn everything_is_indexed_again_only_if_the_queue_does_not_flush() {
     for index in ["flat", "hnsw"] {
         let world = cluster(index);
@@ -99,6 +103,7 @@ fn everything_is_indexed_again_only_if_the_queue_does_not_flush() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_key_that_may_not_flush_indexes_everything_again_after_a_crash() {
     for crashes in [false, true] {
         let world = cluster("hnsw");
@@ -119,6 +124,7 @@ fn a_key_that_may_not_flush_indexes_everything_again_after_a_crash() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_merge_mends_a_batch_whose_objects_are_all_equal() {
     for transport in ["rest", "grpc"] {
         let world = cluster("hnsw");
@@ -131,6 +137,7 @@ fn a_resumed_merge_mends_a_batch_whose_objects_are_all_equal() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_indexes_only_the_objects_again_that_it_has_written() {
     let world = cluster("flat");
     finish(&world, RESTORE);

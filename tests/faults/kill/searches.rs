@@ -73,6 +73,7 @@ fn assert_usable(world: &World) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_batch_in_doubt_is_repeated_in_batches_even_if_the_repetition_is_cut() {
     for second_cut in [2, 3, 4] {
         let (world, restore) = world();
@@ -85,6 +86,7 @@ fn a_batch_in_doubt_is_repeated_in_batches_even_if_the_repetition_is_cut() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn resume_and_cancel_put_nudged_vectors_back() {
     for (flags, next) in [
         ("", "resume"),
@@ -104,6 +106,7 @@ fn resume_and_cancel_put_nudged_vectors_back() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_after_a_lost_journal_mends_equal_objects_although_it_is_killed() {
     for (number, moment) in [
         (1, Moment::After),
@@ -123,6 +126,7 @@ fn a_merge_after_a_lost_journal_mends_equal_objects_although_it_is_killed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn verify_mends_only_the_holes_of_each_type_of_index() {
     for kind in ["hnsw", "flat", "hfresh"] {
         for transport in ["rest", "grpc"] {
@@ -142,6 +146,7 @@ fn verify_mends_only_the_holes_of_each_type_of_index() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_vector_that_an_application_writes_during_the_mending_stays() {
     let (world, restore) = world();
     world.run(&restore).with(0);
@@ -158,6 +163,7 @@ fn a_vector_that_an_application_writes_during_the_mending_stays() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn objects_without_vectors_are_deleted_and_written_again_only_in_a_new_collection() {
     let (world, restore) = world_with(json!({}), 0, Store::new());
     let (store, ids) = (world.store().clone(), first(world.store(), 2));
@@ -175,6 +181,7 @@ fn objects_without_vectors_are_deleted_and_written_again_only_in_a_new_collectio
 }
 
 #[test]
+#[ignore = "thorough"]
 fn objects_that_the_server_has_lost_are_written_again() {
     for is_copy in [false, true] {
         let (world, restore) = world();
@@ -190,6 +197,7 @@ fn objects_that_the_server_has_lost_are_written_again() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_a_catch_up_cannot_copy_does_not_count_as_lost() {
     let (world, _) = world();
     let (store, faults) = (world.store().clone(), world.sandbox.faults());
@@ -237,6 +245,7 @@ fn the_indexes_are_flushed_after_the_queue() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_move_waits_for_the_index_before_it_blocks_writes() {
     let (world, _) = world();
     let (store, (tell, told)) = (world.store().clone(), std::sync::mpsc::channel());
@@ -258,6 +267,7 @@ fn a_move_waits_for_the_index_before_it_blocks_writes() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_alias_stays_if_the_target_cannot_be_mended() {
     let (world, _) = world();
     world.store().add_alias("Live", "Article");
@@ -293,6 +303,7 @@ fn a_quantizer_is_trained_and_the_indexes_are_flushed_last() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn each_replica_is_checked_if_its_address_is_known() {
     let settings = json!({"replicationConfig": {"factor": 3}});
     let (world, restore) = world_with(settings, 4, Store::cluster(3).node(1));
@@ -333,6 +344,7 @@ fn a_key_that_may_not_search_or_flush_is_told_so() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_sync_that_mends_its_standby_does_not_take_that_for_a_promotion() {
     let (world, _) = world();
     let sync = "col copy Article Copy --sync";
@@ -350,6 +362,7 @@ fn a_sync_that_mends_its_standby_does_not_take_that_for_a_promotion() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_the_server_refuses_to_store_again_is_not_repaired() {
     let (world, restore) = world_with(json!({}), 0, Store::new());
     let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());

@@ -66,6 +66,7 @@ fn finish(world: &World, command: &str, verb: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_first_signal_waits_for_running_requests_and_names_the_command_that_resumes() {
     for signal in [Signal::INT, Signal::TERM, Signal::HUP] {
         let world = World::with(230);
@@ -100,6 +101,7 @@ fn the_first_signal_waits_for_running_requests_and_names_the_command_that_resume
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_second_signal_exits_at_once_and_a_resume_finishes() {
     for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143), (Signal::HUP, 143)] {
         for number in 0..verbs(&World::with(230)).len() {
@@ -164,6 +166,7 @@ fn a_hangup_is_ignored_under_nohup() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_can_be_resumed_after_reaching_the_limit_on_file_sizes() {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
     for flags in ["", "--compression zstd"] {
@@ -217,6 +220,7 @@ fn the_limit_on_file_sizes_does_not_kill_a_run_that_fetches_its_checkpoint() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn requests_that_exceed_the_grace_period_are_abandoned() {
     let world = World::with(230);
     for (verb, kind, _) in verbs(&world) {
@@ -253,6 +257,7 @@ fn a_signal_is_handled_before_the_job_exists() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_signal_is_handled_after_the_data() {
     let world = World::with(230);
     // The count after the data; the first one belongs to the plan.
@@ -265,6 +270,7 @@ fn a_signal_is_handled_after_the_data() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_signal_ends_the_wait_for_an_unavailable_server() {
     let world = World::with(230);
     let away = Fault::Status {

@@ -95,6 +95,7 @@ fn said(ended: &Ended, cut: Cut, undone: &str, kept: &str, job: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn after_an_interrupted_comparison_a_backup_is_compared_but_not_read_again() {
     for cut in CUTS {
         let world = World::with(230);
@@ -120,6 +121,7 @@ fn after_an_interrupted_comparison_a_backup_is_compared_but_not_read_again() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn after_an_interrupted_comparison_a_restore_is_compared_but_not_written_again() {
     for cut in CUTS {
         let world = World::with(230);
@@ -152,6 +154,7 @@ fn after_an_interrupted_comparison_a_restore_is_compared_but_not_written_again()
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_difference_found_by_the_next_run_ends_the_job_with_exit_code_13() {
     let world = World::with(230);
     cut_short(&world, Cut::Lost, BACKUP, COMPARED);
@@ -200,6 +203,7 @@ fn an_archive_that_is_missing_before_its_comparison_gives_exit_code_13() {
 
 /// The journal records that the comparison has finished, but its result is missing.
 #[test]
+#[ignore = "thorough"]
 fn a_comparison_whose_result_is_lost_is_not_a_success() {
     for (facts, words) in [
         (Some(Facts::Nothing), "its recorded results are missing"),
@@ -231,6 +235,7 @@ fn a_comparison_whose_result_is_lost_is_not_a_success() {
 
 /// All objects of the new collection would be newer than the backup, so none would be reported as missing.
 #[test]
+#[ignore = "thorough"]
 fn a_recreated_collection_is_not_compared_which_gives_exit_code_3() {
     let world = World::with(230);
     cut_short(&world, Cut::Lost, BACKUP, COMPARED);
@@ -243,6 +248,7 @@ fn a_recreated_collection_is_not_compared_which_gives_exit_code_3() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_run_may_be_the_first_with_verify() {
     let world = World::with(230);
     let plain = BACKUP.replace(" --verify", "");
@@ -301,6 +307,7 @@ fn world_of_sleepers() -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tenants_activated_for_a_comparison_are_always_deactivated_again() {
     let words = format!("{BACKUP} --activate-tenants");
     for cut in CUTS {
@@ -320,6 +327,7 @@ fn tenants_activated_for_a_comparison_are_always_deactivated_again() {
 
 /// The pod was killed during the comparison, and the new one does not know the job.
 #[test]
+#[ignore = "thorough"]
 fn a_finished_archive_stays_when_its_job_is_lost() {
     let world = World::with(230);
     cut_short(&world, Cut::Killed(Moment::Before), BACKUP, COMPARED);
@@ -337,6 +345,7 @@ fn a_finished_archive_stays_when_its_job_is_lost() {
 const CLEAR: &str = "col clear Article --force --method by-id --batch-size 40 --backup-to out";
 
 #[test]
+#[ignore = "thorough"]
 fn an_interrupted_backup_before_a_clear_is_resumed_and_compared() {
     for cut in CUTS {
         let world = World::with(230);
@@ -362,6 +371,7 @@ fn an_interrupted_backup_before_a_clear_is_resumed_and_compared() {
 
 /// The remaining objects of a partial clear must not be backed up as the collection.
 #[test]
+#[ignore = "thorough"]
 fn a_resumed_clear_keeps_the_archive_of_its_first_run() {
     for (method, kind) in [
         ("by-id", ("DELETE", "/v1/batch/objects")),
@@ -396,6 +406,7 @@ fn a_resume_does_not_back_up_the_rest_of_a_clear_that_started_without_a_backup()
 
 /// Objects written during the backup are in no archive and must not be deleted.
 #[test]
+#[ignore = "thorough"]
 fn objects_added_during_the_backup_are_not_cleared() {
     for method in ["by-id", "recreate"] {
         // Before the comparison, and before its last page, which proves the end of the collection.
@@ -434,6 +445,7 @@ fn objects_added_during_the_backup_are_not_cleared() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn objects_added_after_the_comparison_are_not_cleared() {
     const COUNT: (&str, &str) = ("POST", "/v1/graphql");
     let is = |request: &RequestInfo, (method, path): (&str, &str)| {
@@ -456,6 +468,7 @@ fn objects_added_after_the_comparison_are_not_cleared() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_keeps_the_states_of_tenants_that_its_killed_backup_had_activated() {
     use elysiactl::sandbox::{Activity, Settings, sample_definition};
     for method in ["recreate", "by-id"] {

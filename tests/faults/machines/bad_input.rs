@@ -14,6 +14,7 @@ fn assert_refused(site: &Site, words: &str, code: i32, expected: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn flags_that_need_one_machine_are_refused_by_name() {
     let site = Site::of(World::with(10));
     let one = format!("--partition 0/2 --run-id x {CHECKPOINT}");
@@ -63,6 +64,7 @@ fn flags_that_need_one_machine_are_refused_by_name() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_task_must_match_the_job_with_its_run_id() {
     let site = Site::of(World::with(20));
     site.world.store().fill("Book", 5, 4, 2);
@@ -111,6 +113,7 @@ fn a_task_must_match_the_job_with_its_run_id() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_damaged_or_foreign_checkpoint_is_refused_and_stops_no_other_job() {
     let site = Site::of(World::with(20));
     site.world.store().fill("Book", 5, 4, 2);
@@ -153,6 +156,7 @@ fn a_damaged_or_foreign_checkpoint_is_refused_and_stops_no_other_job() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_share_whose_log_is_lost_is_not_taken_for_done() {
     let site = Site::of(World::with(20));
     let words = format!("col backup Article -o {ARCHIVES}");
@@ -194,6 +198,7 @@ fn a_store_that_ignores_conditions_is_refused() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_task_with_another_passphrase_is_refused_with_a_remedy_that_works() {
     let site = Site::of(World::with(10));
     let words = task("col backup Article -o b --passphrase-file secret", 0, 2);

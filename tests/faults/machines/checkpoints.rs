@@ -33,6 +33,7 @@ fn sweep(site: &Site, words: &str, latest_start: usize, prepare: impl Fn(), chec
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_with_inactive_tenants_continues_on_any_machine() {
     let site = Site::of(shop(36));
     let expected = site.expected_digest();
@@ -49,6 +50,7 @@ fn a_backup_with_inactive_tenants_continues_on_any_machine() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_encrypted_differential_continues_on_any_machine() {
     let site = Site::of(World::with(40));
     for name in ["a", "index"] {
@@ -73,6 +75,7 @@ fn an_encrypted_differential_continues_on_any_machine() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_with_references_continues_on_any_machine() {
     let source = shop(24);
     let archive = source.run("col backup Article -o b --activate-tenants");
@@ -92,6 +95,7 @@ fn a_restore_with_references_continues_on_any_machine() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_copy_that_blocks_writes_continues_on_any_machine() {
     let site = Site::of(World::with(30));
     let (store, before) = (site.world.store(), site.world.store().snapshot());
@@ -108,6 +112,7 @@ fn a_copy_that_blocks_writes_continues_on_any_machine() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_continues_on_any_machine_by_either_method() {
     let site = Site::of(World::with(30));
     let (store, before) = (site.world.store(), site.world.store().snapshot());
@@ -143,6 +148,7 @@ fn kill_until(site: &Site, words: &str, is_far_enough: impl Fn() -> bool) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn anybody_can_unblock_a_collection_whose_machine_is_gone() {
     let site = Site::of(World::with(200));
     let store = site.world.store();
@@ -167,6 +173,7 @@ fn anybody_can_unblock_a_collection_whose_machine_is_gone() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_killed_clear_by_re_creation_is_taken_over_only_by_its_id() {
     let site = Site::of(World::with(30));
     let words = format!("col clear Article --force --resume {CHECKPOINT}");
@@ -179,6 +186,7 @@ fn a_killed_clear_by_re_creation_is_taken_over_only_by_its_id() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_printed_command_continues_where_the_job_has_stopped_and_runs_no_recorded_hook() {
     let site = Site::of(World::new(Settings {
         api_key: Some("s3cret".to_owned()),
@@ -209,6 +217,7 @@ fn the_printed_command_continues_where_the_job_has_stopped_and_runs_no_recorded_
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_run_continues_on_any_machine_and_its_nights_do_not_pile_up() {
     let site = Site::of(World::with(20));
     site.world.store().fill("Book", 200, 4, 2);
@@ -271,6 +280,7 @@ fn a_signal_ends_the_block_although_the_store_is_silent() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_gives_up_on_its_checkpoint_and_ends_the_block() {
     let site = Site::of(World::with(2000));
     let running = blocking_while_the_store_fails(&site, "--retry-for 1s", StoreFault::SlowDown);
@@ -285,6 +295,7 @@ fn a_job_gives_up_on_its_checkpoint_and_ends_the_block() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_without_the_flag_leaves_the_archive_and_names_the_checkpoint() {
     let site = Site::of(World::with(200));
     let words = format!("col backup Article -o {ARCHIVES} --batch-size 10");

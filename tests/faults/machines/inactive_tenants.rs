@@ -82,6 +82,7 @@ fn assert_same(source: &World, target: &World, names: &[&str]) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_with_references_activates_few_tenants_wherever_it_is_killed() {
     let source = library(Store::new(), 1);
     let archives = NAMES.map(|name| archive(&source, name)).join(" ");
@@ -108,6 +109,7 @@ fn a_restore_with_references_activates_few_tenants_wherever_it_is_killed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn copies_syncs_and_drills_activate_few_tenants() {
     let source = library(Store::new(), 1);
     let most = watch(&source);
@@ -133,6 +135,7 @@ fn copies_syncs_and_drills_activate_few_tenants() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_is_activated_in_the_source_is_caught_up() {
     let source = library(Store::new(), 1);
     let words = "col copy Author Copy --activate-tenants --catch-up --resume";
@@ -151,6 +154,7 @@ fn a_tenant_that_is_activated_in_the_source_is_caught_up() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn replicas_of_inactive_tenants_get_every_object() {
     let source = library(Store::cluster(3), 3);
     let (most, archive) = (watch(&source), archive(&source, "Author"));
@@ -165,6 +169,7 @@ fn replicas_of_inactive_tenants_get_every_object() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_interrupted_merge_never_deactivates_a_tenant_of_applications() {
     let source = library(Store::new(), 1);
     let restore = format!("col restore {}", archive(&source, "Author"));
@@ -192,6 +197,7 @@ fn an_interrupted_merge_never_deactivates_a_tenant_of_applications() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn shares_deactivate_the_tenants_that_they_have_filled() {
     let source = library(Store::new(), 1);
     let backup = "col backup Author -o b --format jsonl --activate-tenants --batch-size 5";
@@ -208,6 +214,7 @@ fn shares_deactivate_the_tenants_that_they_have_filled() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_group_copy_that_partly_fails_can_still_activate_the_tenants_that_its_references_need() {
     // Few inactive tenants stay active, and many are activated in turn.
     for tenants in ["--tenant t01,t02", ""] {
@@ -263,6 +270,7 @@ fn tenants_that_identify_the_target_of_a_copy_are_deactivated_after_a_kill() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_is_activated_to_put_vectors_back_is_deactivated_after_a_kill() {
     let source = library(Store::new(), 1);
     let restore = format!(
@@ -288,6 +296,7 @@ fn a_tenant_that_is_activated_to_put_vectors_back_is_deactivated_after_a_kill() 
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restart_has_a_job_wherever_it_is_killed() {
     let world = library(Store::new(), 1);
     world

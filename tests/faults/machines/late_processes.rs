@@ -43,6 +43,7 @@ fn assert_has_yielded(late: &Ended, request: usize) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_late_task_of_a_backup_changes_nothing_in_the_archive() {
     let expected = Site::of(World::with(24)).expected_digest();
     let words = format!("col backup Article -o {ARCHIVES} --batch-size 6");
@@ -66,6 +67,7 @@ fn a_late_task_of_a_backup_changes_nothing_in_the_archive() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_late_task_of_a_restore_changes_nothing_in_the_collection() {
     let source = shop(18);
     let words = format!("col restore {} --timeout 5s", archive_of(&source));
@@ -97,6 +99,7 @@ fn a_late_task_of_a_restore_changes_nothing_in_the_collection() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn only_a_command_that_continues_the_job_takes_it_from_a_living_process() {
     let site = Site::of(World::with(300));
     let words = format!("col backup Article -o {ARCHIVES} --batch-size 5 {CHECKPOINT}");

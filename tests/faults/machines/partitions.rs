@@ -51,6 +51,7 @@ fn sweep(site: &Site, words: &str, latest_start: usize, prepare: impl Fn(), chec
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_is_one_archive_wherever_a_task_is_killed() {
     let site = Site::of(shop(36));
     let expected = site.expected_digest();
@@ -66,6 +67,7 @@ fn a_backup_is_one_archive_wherever_a_task_is_killed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_is_one_collection_wherever_a_task_is_killed() {
     let (source, site) = (shop(24), Site::of(World::new(Settings::default())));
     let (store, empty) = (site.world.store(), site.world.store().snapshot());
@@ -91,6 +93,7 @@ fn all_at_once(site: &Site, words: &str, count: u32) -> Vec<Ended> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn tasks_that_start_together_make_an_encrypted_base_and_its_differential_and_restore_them() {
     let site = Site::of(shop(90));
     let store = site.world.store();
@@ -127,6 +130,7 @@ fn tasks_that_start_together_make_an_encrypted_base_and_its_differential_and_res
 }
 
 #[test]
+#[ignore = "thorough"]
 fn shares_that_merge_into_tenants_do_not_take_each_other_for_strangers() {
     let site = Site::of(shop(60));
     let store = site.world.store();
@@ -140,6 +144,7 @@ fn shares_that_merge_into_tenants_do_not_take_each_other_for_strangers() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn only_the_step_that_finishes_tells_of_success_and_finish_names_the_missing_shares() {
     let site = Site::of(World::with(120));
     std::fs::write(site.world.at("hook"), "echo >> ran\n").unwrap();
@@ -194,6 +199,7 @@ fn only_the_step_that_finishes_tells_of_success_and_finish_names_the_missing_sha
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_command_that_finish_prints_does_the_missing_shares() {
     let site = Site::of(World::with(50));
     site.run(&task("col backup Article -o b", 1, 3)).with(0);
@@ -206,6 +212,7 @@ fn the_command_that_finish_prints_does_the_missing_shares() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn rejected_objects_of_all_shares_make_the_job_incomplete() {
     let site = Site::of(World::with(24));
     let archive = archive_of(&site.world);
@@ -228,6 +235,7 @@ fn rejected_objects_of_all_shares_make_the_job_incomplete() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn cancelling_undoes_what_a_killed_share_has_changed_and_frees_the_run_id() {
     let site = Site::of(shop(60));
     let store = site.world.store();
@@ -252,6 +260,7 @@ fn cancelling_undoes_what_a_killed_share_has_changed_and_frees_the_run_id() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_requests_to_the_store_grow_with_the_number_of_shares_and_not_faster() {
     let site = Site::of(World::with(96));
     let requests = |count: u32| {

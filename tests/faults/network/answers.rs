@@ -10,6 +10,7 @@ use support::Fixture;
 use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES, sample};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn no_value_of_retry_after_ends_a_job_after_one_attempt() {
     for asked in [
         "",
@@ -103,6 +104,7 @@ async fn an_incomplete_request_does_not_reject_objects() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn errors_of_cloudflare_about_an_unavailable_server_are_retried() {
     for status in [520, 521, 522, 523, 524, 530] {
         for (over_grpc, page, batch) in [(false, PAGES, BATCHES), (true, SEARCHES, CALLS)] {
@@ -157,6 +159,7 @@ async fn a_read_only_shard_is_reported_with_the_call_that_makes_it_writable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn objects_without_vectors_because_of_a_busy_module_are_sent_again() {
     let busy = [
         "connection to Cohere failed with status: 429 error: rate limited",

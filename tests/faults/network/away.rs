@@ -116,6 +116,7 @@ async fn cleared(fixture: &Fixture, allowed: bool) -> Result<Outcome> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn missing_replicas_are_accepted_only_with_allow_degraded() {
     for with_tenants in [false, true] {
         let fixture = with_a_replica_away(with_tenants).await;

@@ -7,6 +7,7 @@ use crate::network::calls::CALLS;
 use crate::network::relay::Relay;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn pages_and_batches_shrink_until_they_pass_between_two_cuts() {
     for transport in [Transport::Rest, Transport::Grpc] {
         let mut fixture = Fixture::empty().transport(transport).start().await;

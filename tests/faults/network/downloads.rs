@@ -31,6 +31,7 @@ fn a_download_continues_at_its_offset() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_verified_restore_downloads_each_part_once() {
     let (world, store) = (World::with(30), ObjectStore::start());
     let run = |words: &str| {

@@ -109,6 +109,7 @@ async fn a_restore_does_not_create_the_collection_on_another_server() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_detects_another_server_with_its_first_object() {
     for (transport, workers) in [
         (Transport::Auto, 1),
@@ -293,6 +294,7 @@ async fn send(address: SocketAddr, path: &'static str, body: &Value) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn no_object_of_a_collection_that_expires_goes_to_another_server() {
     for is_expired in [true, false] {
         let settings = Settings {

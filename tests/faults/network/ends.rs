@@ -69,6 +69,7 @@ pub async fn ends_exhausted_and_is_resumed(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_broken_server_ends_both_verbs_as_exhausted_and_a_resume_finishes() {
     for workers in [1, 4] {
         let broken = |fixture: &Fixture, kind, name: &str| {
@@ -105,6 +106,7 @@ async fn an_unreachable_server_ends_as_exhausted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_key_that_is_revoked_during_a_run_stops_it_without_losing_progress() {
     // The first page over gRPC is for the comparison with REST.
     for (wire, numbers) in [(Wire::Rest, [3, 3]), (Wire::Grpc, [4, 3])] {
@@ -171,6 +173,7 @@ async fn a_usage_limit_is_not_retried() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_target_that_is_deleted_during_a_restore_is_not_silently_created_again() {
     for (again, workers) in [(false, 1), (false, 4), (true, 1), (true, 4)] {
         let fixture = Fixture::with_objects(250).workers(workers).start().await;
@@ -237,6 +240,7 @@ async fn a_backup_fails_if_its_source_is_dropped_or_recreated() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_definition_in_two_requests_is_completed_although_the_second_fails_at_first() {
     for fault in [
         Fault::ResetBefore,

@@ -9,6 +9,7 @@ use crate::network::calls::CALLS;
 use crate::network::relay::Relay;
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_keeps_eight_batches_in_flight() {
     let world = World::with(0);
     world.store().fill("Wide", 5_000, 2, 1);
@@ -74,6 +75,7 @@ fn far_url(world: &World) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_collection_that_another_client_creates_first_is_never_taken_over() {
     for is_far in [false, true] {
         let world = World::with(30);
@@ -141,6 +143,7 @@ fn a_key_that_may_not_read_is_refused_before_anything_is_created() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_large_job_checks_the_health_of_grpc_only_once() {
     let world = World::with(0);
     world.store().fill("Wide", 20_000, 2, 1);

@@ -23,6 +23,7 @@ async fn one_reset_at_the_start_does_not_mean_rest_for_the_whole_run() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn grpc_that_returns_during_a_job_is_used() {
     let mut fixture = Fixture::empty().transport(Transport::Auto).start().await;
     fixture.store().fill("Article", 300, 512, 1);

@@ -38,6 +38,7 @@ async fn round_trip(fixture: &Fixture) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_step_with_more_requests_than_a_limit_allows_at_once_finishes() {
     let names = Vec::from_iter((0..40).map(|it| format!("t{it}")));
     let tenants = Vec::from_iter(names.iter().map(|it| (it.as_str(), Activity::Hot)));
@@ -61,6 +62,7 @@ async fn a_step_with_more_requests_than_a_limit_allows_at_once_finishes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "thorough"]
 async fn a_404_of_a_gateway_on_a_route_that_has_worked_is_an_outage() {
     let no_route = ["404 page not found", r#"{"message":"no route"}"#];
     for (transport, body) in [Transport::Auto, Transport::Rest].into_iter().zip(no_route) {

@@ -21,6 +21,7 @@ use crate::network::tunnel::Tunnel;
 pub const SHORT: Duration = Duration::from_millis(400);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn grpc_that_is_gone_in_the_middle_ends_both_verbs_as_exhausted_and_a_resume_finishes() {
     for (workers, fault) in [(1, status(503)), (4, Fault::ResetBefore)] {
         let fixture = Fixture::with_objects(250)
@@ -36,6 +37,7 @@ async fn grpc_that_is_gone_in_the_middle_ends_both_verbs_as_exhausted_and_a_resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn after_a_time_out_the_next_call_uses_another_connection() {
     let mut fixture = Fixture::with_objects(400)
         .transport(Transport::Grpc)
@@ -116,6 +118,7 @@ fn narrow() -> Settings {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_server_with_a_small_maximum_page_size_can_be_read_and_compared() {
     let few = Settings {
         query_maximum_results: 3,
@@ -138,6 +141,7 @@ async fn a_server_with_a_small_maximum_page_size_can_be_read_and_compared() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn pages_and_batches_that_exceed_the_message_size_are_halved() {
     let fixture = Fixture::empty()
         .settings(narrow())
@@ -157,6 +161,7 @@ async fn pages_and_batches_that_exceed_the_message_size_are_halved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_object_larger_than_a_message_is_sent_over_rest() {
     let fixture = Fixture::empty()
         .settings(narrow())
@@ -190,6 +195,7 @@ async fn an_object_larger_than_a_message_is_sent_over_rest() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn objects_refused_over_grpc_and_rest_are_reported_and_the_others_stored() {
     for workers in [1, 4] {
         let fixture = Fixture::with_objects(250)
@@ -234,6 +240,7 @@ async fn objects_refused_over_grpc_and_rest_are_reported_and_the_others_stored()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn unreadable_objects_are_skipped_and_reported_over_grpc() {
     let back_up = async |workers| {
         let fixture = Fixture::with_objects(250)
@@ -304,6 +311,7 @@ fn lies() -> Vec<(&'static str, Lie)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_invalid_page_never_leads_to_a_complete_archive() {
     for (what, lie) in lies() {
         let mut fixture = Fixture::empty()
@@ -341,6 +349,7 @@ async fn an_invalid_page_never_leads_to_a_complete_archive() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_invalid_reply_to_a_batch_is_not_a_success() {
     for (what, lie) in lies() {
         let mut fixture = Fixture::empty()

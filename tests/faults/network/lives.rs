@@ -66,6 +66,7 @@ fn says(error: &Error, kind: Kind, words: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_backup_can_be_resumed_without_shard_names() {
     for fixture in [without_shards().await, with_tenants().await] {
         for page in [1, 3] {
@@ -89,6 +90,7 @@ async fn a_backup_of_a_recreated_collection_is_not_resumed_without_shard_names()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_backup_starts_over_if_its_collection_is_recreated_with_the_same_ids() {
     for fixture in [without_shards().await, with_tenants().await] {
         let store = fixture.sandbox.store().clone();
@@ -133,6 +135,7 @@ async fn broken_restore() -> (Fixture, std::path::PathBuf) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_can_be_resumed_without_permission_to_list_shards() {
     let (fixture, archive) = broken_restore().await;
     let back = fixture.restore(&archive, "Copy").await.unwrap();

@@ -37,6 +37,7 @@ fn assert_waited(fixture: &Fixture) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn requests_over_grpc_are_repeated_until_the_server_is_ready() {
     for path in [SEARCHES.1, CALLS.1] {
         let mut fixture = Fixture::with_objects(300)
@@ -68,6 +69,7 @@ async fn requests_over_grpc_are_repeated_until_the_server_is_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn requests_over_rest_are_repeated_until_the_server_is_ready() {
     for kind in [PAGES, ("GET", "/v1/schema/Article")] {
         let fixture = Fixture::with_objects(300).start().await;
@@ -110,6 +112,7 @@ const STATISTICS: (&str, &str) = ("GET", "/v1/cluster/statistics");
 
 /// For example because a member of the cluster is down, or a module does not respond.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_server_that_is_never_ready_can_be_used_after_it_has_loaded_everything() {
     let fixture = Fixture::with_objects(300).start().await;
     fixture.fault(READY, When::Always, status(503));

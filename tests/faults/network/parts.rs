@@ -6,6 +6,7 @@ use support::program::{World, start};
 use crate::network::relay::Relay;
 
 #[test]
+#[ignore = "thorough"]
 fn parts_shrink_until_they_pass_between_two_cuts() {
     for flags in [
         "--differential --encrypt-to @public",

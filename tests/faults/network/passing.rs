@@ -177,21 +177,25 @@ async fn restore_under(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_backup_with_a_transient_fault_has_the_same_result_as_a_clean_one() {
     under_each(Wire::Rest, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_with_a_transient_fault_has_the_same_result_as_a_clean_one() {
     under_each(Wire::Rest, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_backup_over_grpc_with_a_transient_fault_has_the_same_result_as_a_clean_one() {
     under_each(Wire::Grpc, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_over_grpc_with_a_transient_fault_has_the_same_result_as_a_clean_one() {
     under_each(Wire::Grpc, false).await;
 }

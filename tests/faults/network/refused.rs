@@ -52,6 +52,7 @@ async fn assert_refused(fixture: &Fixture, archive: &Path, refused: &[usize], re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_refused_object_is_reported_and_the_others_are_stored() {
     for workers in [1, 4] {
         let fixture = Fixture::with_objects(250).workers(workers).start().await;
@@ -76,6 +77,7 @@ async fn a_refused_object_is_reported_and_the_others_are_stored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_module_that_panics_rejects_only_the_object_that_causes_it() {
     for over_grpc in [false, true] {
         let mut fixture = Fixture::with_objects(250).workers(2).start().await;
@@ -127,6 +129,7 @@ async fn an_object_reported_as_failed_but_stored_is_reported_as_such() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_refused_batch_is_split_until_the_object_that_causes_it_is_found() {
     // Of the objects 0 to 7, the sixth is refused. The requests are 0-7, (0-3), 4-7, 4-5, (4), 5, (6-7); those in
     // brackets succeed.
@@ -144,6 +147,7 @@ async fn a_refused_batch_is_split_until_the_object_that_causes_it_is_found() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_object_that_makes_every_batch_fail_is_found_and_reported() {
     // As above, but with errors that may be transient. Each request is tried three times, and a stored object is
     // stored again for comparison.
@@ -203,6 +207,7 @@ async fn vectors_that_rest_does_not_support_are_refused_with_a_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_server_that_fails_during_a_batch_does_not_reject_objects() {
     for (fault, workers) in [(status(500), 1), (Fault::EmptyBefore, 1), (status(500), 4)] {
         let mut fixture = Fixture::with_objects(250).workers(workers).start().await;

@@ -28,6 +28,7 @@ fn lower_patience(fixture: &mut Fixture) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_batch_that_times_out_is_sent_in_parts_and_committed_once() {
     for (over_grpc, place) in [(false, BATCHES), (true, CALLS)] {
         let mut fixture = slow(90, 90).await;
@@ -51,6 +52,7 @@ async fn a_batch_that_times_out_is_sent_in_parts_and_committed_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn later_batches_of_the_run_start_with_the_smaller_size() {
     let fixture = slow(900, 90).await;
     let archive = fixture.archive().await;
@@ -65,6 +67,7 @@ async fn later_batches_of_the_run_start_with_the_smaller_size() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_resumed_restore_can_finish_an_intended_batch_that_timed_out() {
     for over_grpc in [false, true] {
         let mut fixture = slow(90, 90).await;
@@ -89,6 +92,7 @@ async fn a_resumed_restore_can_finish_an_intended_batch_that_timed_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_page_that_times_out_is_requested_in_halves() {
     for (over_grpc, place) in [
         (false, ("GET", "/v1/objects?class=Article&limit=")),
@@ -128,6 +132,7 @@ async fn a_single_time_out_does_not_reduce_the_request_size() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_clear_by_id_that_times_out_deletes_in_parts_even_after_a_resume() {
     for is_resumed in [false, true] {
         let fixture = slow(200, 90).await;

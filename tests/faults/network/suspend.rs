@@ -6,6 +6,7 @@ use rustix::process::Signal;
 use support::program::World;
 
 #[test]
+#[ignore = "thorough"]
 fn a_request_that_a_suspend_has_lost_is_tried_again() {
     let world = World::with(30);
     let words =

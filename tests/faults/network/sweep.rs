@@ -28,11 +28,13 @@ fn at(sandbox: &Sandbox, request: u64, fault: Fault) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_backup_survives_each_fault_at_each_of_its_requests() {
     backup_survives(with_everything(Transport::Rest).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_backup_over_grpc_survives_each_fault_at_each_of_its_requests() {
     backup_survives(with_everything(Transport::Grpc).await).await;
 }
@@ -88,11 +90,13 @@ fn objects_in(archive: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_survives_each_fault_at_each_of_its_requests() {
     restore_survives(with_everything(Transport::Rest).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_over_grpc_survives_each_fault_at_each_of_its_requests() {
     restore_survives(with_everything(Transport::Grpc).await).await;
 }

@@ -36,6 +36,7 @@ async fn assert_passed_over(fixture: &Fixture, unreadable: &[Uuid], what: &str) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn unreadable_objects_are_skipped_and_reported_at_any_position() {
     let places: [(&str, Choice); 5] = [
         ("one in the middle", |ids| vec![ids[77]]),
@@ -57,6 +58,7 @@ async fn unreadable_objects_are_skipped_and_reported_at_any_position() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_backup_of_only_unreadable_objects_reports_all_of_them() {
     let fixture = Fixture::with_objects(3).start().await;
     let ids = fixture.ids();
@@ -82,6 +84,7 @@ async fn the_search_for_an_unreadable_object_survives_a_bad_network() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn objects_added_while_unreadable_ones_are_skipped_are_counted() {
     let fixture = Fixture::with_objects(120).start().await;
     let id = fixture.ids()[60];
@@ -106,6 +109,7 @@ async fn objects_added_while_unreadable_ones_are_skipped_are_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_object_that_becomes_readable_is_not_skipped_because_of_another_tenant() {
     let fixture = Fixture::empty().start().await;
     let store = fixture.sandbox.store();
@@ -137,6 +141,7 @@ async fn an_object_that_becomes_readable_is_not_skipped_because_of_another_tenan
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_server_that_can_read_nothing_loses_no_object() {
     for workers in [1, 4] {
         let mut fixture = Fixture::with_objects(250).workers(workers).start().await;

@@ -9,6 +9,7 @@ use futures_util::StreamExt as _;
 use crate::network::middleman::{bytes, framed};
 
 #[tokio::test]
+#[ignore = "thorough"]
 async fn an_upload_that_moves_does_not_time_out() {
     let four_megabytes_a_second = async |body: Body| {
         let mut pieces = body.into_data_stream();

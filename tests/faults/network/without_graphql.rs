@@ -112,6 +112,7 @@ async fn assert_cleared(fixture: &Fixture, name: &str, method: ClearMethod, tena
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn every_verb_works() {
     for transport in EVERY {
         let fixture = plain(transport).await;
@@ -139,6 +140,7 @@ async fn every_verb_works() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn every_verb_works_with_tenants() {
     for transport in EVERY {
         let fixture = with_tenants(transport).await;
@@ -180,6 +182,7 @@ async fn a_listing_shows_every_count() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_transient_fault_of_a_count_or_of_tenant_states_is_retried() {
     let faults = [
         Fault::ResetBefore,
@@ -220,6 +223,7 @@ async fn a_transient_fault_of_a_count_or_of_tenant_states_is_retried() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_unreadable_object_is_reported_over_grpc() {
     let fixture = plain(Transport::Grpc).await;
     let id = fixture.ids()[60];

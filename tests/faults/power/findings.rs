@@ -23,11 +23,13 @@ fn fail_after(scenario: Scenario, call: &str, fault: fn(usize) -> Fault) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_journal_opens_although_sled_does_not_sync_its_settings() {
     cut_after(DOCUMENT, ".partial: write", Loss::CONTENT, Recovery::ById);
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_name_of_a_destination_that_a_killed_run_has_created_is_synced() {
     fail_after(DOCUMENT, "b: create", Fault::Killed);
 }
@@ -43,6 +45,7 @@ fn a_clear_is_not_done_while_its_tenants_are_active() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_that_failed_in_its_last_stage_activates_its_tenants_again() {
     let mut trial = Trial::of(CLEAR_BY_ID);
     let (_, recording) = trial.run(Fault::None);
@@ -58,11 +61,13 @@ fn a_clear_that_failed_in_its_last_stage_activates_its_tenants_again() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn no_hint_says_to_resume_a_job_that_is_done() {
     fail_after(MOVE, "report.json.tmp: create", Fault::SyncFails);
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_prune_on_a_full_disk_leaves_no_manifest_without_its_files() {
     let mut trial = Trial::of(KEEP_LAST);
     let (_, recording) = trial.run(Fault::None);

@@ -66,49 +66,65 @@ const CLEAR_BY_ID: Scenario = Scenario {
 };
 
 macro_rules! campaigns {
-    ($($name:ident: $scenario:expr;)*) => {
+    ($($(#[$mark:meta])* $name:ident: $scenario:expr;)*) => {
         $(#[test]
+        $(#[$mark])*
         fn $name() { campaign::campaign($scenario) })*
     };
 }
 
 campaigns! {
+    #[ignore = "thorough"]
     backup_to_a_document: DOCUMENT;
+    #[ignore = "thorough"]
     backup_to_jsonl: JSONL;
+    #[ignore = "thorough"]
     backup_to_parquet_with_a_file_as_journal: Scenario {
         variables: &[("ELYSIACTL_JOURNAL_STORE", "file")],
         ..plain(Goal::Archive, "col backup --all -o b --format parquet --batch-size 20 --part-size 4KB")
     };
+    #[ignore = "thorough"]
     backup_of_inactive_tenants: TENANTS;
+    #[ignore = "thorough"]
     backup_with_blocked_writes: Scenario {
         tenants: ACTIVE,
         ..plain(Goal::Archive, "col backup Article -o b --batch-size 20 --block-writes")
     };
+    #[ignore = "thorough"]
     backup_that_deletes_the_previous_one: KEEP_LAST;
+    #[ignore = "thorough"]
     encrypted_differential_backup: Scenario {
         earlier: Some("col backup Article -o b --differential --encrypt-to RECIPIENT"),
         ..plain(Goal::Archive, "col backup Article -o b --differential --encrypt-to RECIPIENT --batch-size 10")
     };
+    #[ignore = "thorough"]
     restore: Scenario {
         earlier: Some("col backup Article -o b --batch-size 20"),
         ..plain(Goal::Copy, "col restore ARCHIVE --name Copy --batch-size 20 --workers 2")
     };
+    #[ignore = "thorough"]
     restore_of_tenants: Scenario {
         earlier: Some("col backup Article -o b --format parquet --activate-tenants"),
         tenants: ONE_INACTIVE,
         ..plain(Goal::Copy, "col restore ARCHIVE --name Copy --batch-size 20")
     };
+    #[ignore = "thorough"]
     copy_of_tenants: Scenario {
         tenants: ONE_INACTIVE,
         ..plain(Goal::Copy, "col copy Article Copy --batch-size 20 --activate-tenants")
     };
+    #[ignore = "thorough"]
     copy_with_blocked_writes: MOVE;
+    #[ignore = "thorough"]
     clear_by_recreation: CLEAR;
+    #[ignore = "thorough"]
     clear_of_tenants_by_id: CLEAR_BY_ID;
+    #[ignore = "thorough"]
     clear_of_tenants_by_recreation: Scenario {
         tenants: ONE_INACTIVE,
         ..plain(Goal::Empty, "col clear Article --force --activate-tenants")
     };
+    #[ignore = "thorough"]
     clear_after_a_backup: plain(Goal::ArchiveThenEmpty, "col clear Article --force --backup-to b --block-writes");
 }
 
@@ -129,6 +145,7 @@ fn without_sync(scenario: Scenario, forgets: fn(&str) -> bool, loss: Loss) -> St
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_missing_sync_is_found() {
     let found = |scenario, forgets, loss, expected: &str| {
         let complaint = without_sync(scenario, forgets, loss);

@@ -37,6 +37,7 @@ fn assert_becomes_full(world: &World, flags: &str, reason: &str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_differential_stores_the_changes_and_every_reader_gets_the_whole_state() {
     for format in ["--format jsonl", "--format parquet"] {
         let (world, base) = with_base(format);
@@ -88,6 +89,7 @@ fn a_differential_stores_the_changes_and_every_reader_gets_the_whole_state() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn objects_that_were_written_just_before_the_base_are_compared_and_not_stored() {
     let world = World::with(60);
     let all = world.store().dump(ARTICLE);
@@ -102,6 +104,7 @@ fn objects_that_were_written_just_before_the_base_are_compared_and_not_stored() 
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_sample_and_a_comparison_of_contents_find_a_change_without_a_new_time() {
     let (world, _) = with_base("");
     rewrite(world.store(), &world.store().dump(ARTICLE)[3], "silent", 0);
@@ -112,6 +115,7 @@ fn a_sample_and_a_comparison_of_contents_find_a_change_without_a_new_time() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn it_becomes_a_full_backup_and_says_why() {
     let (world, _) = with_base("");
     assert_becomes_full(&world, "--full-every 0s", "(--full-every)");
@@ -125,6 +129,7 @@ fn it_becomes_a_full_backup_and_says_why() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_base_that_is_gone_lacks_a_part_or_was_replaced_is_noticed_before_any_write() {
     for (fault, says) in [
         ("gone", "is missing"),
@@ -160,6 +165,7 @@ fn a_base_that_is_gone_lacks_a_part_or_was_replaced_is_noticed_before_any_write(
 }
 
 #[test]
+#[ignore = "thorough"]
 fn damage_in_a_base_is_found_and_costs_only_the_objects_in_its_file() {
     let (world, base) = with_base("");
     change(world.store(), 1);
@@ -186,6 +192,7 @@ fn damage_in_a_base_is_found_and_costs_only_the_objects_in_its_file() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn damage_in_a_base_marks_it_and_the_hint_names_an_archive_that_does_not_need_it() {
     let world = World::with(100);
     let full = world
@@ -208,6 +215,7 @@ fn damage_in_a_base_marks_it_and_the_hint_names_an_archive_that_does_not_need_it
 }
 
 #[test]
+#[ignore = "thorough"]
 fn retention_keeps_the_base_of_an_empty_differential_and_deletes_it_after_the_last_one() {
     let (world, base) = with_base("");
     for _ in 0..2 {
@@ -228,6 +236,7 @@ fn retention_keeps_the_base_of_an_empty_differential_and_deletes_it_after_the_la
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_base_that_an_interrupted_backup_needs_is_kept_and_a_failed_backup_is_no_base() {
     let (world, base) = with_base("");
     change(world.store(), 1);
@@ -277,6 +286,7 @@ fn a_base_that_an_interrupted_backup_needs_is_kept_and_a_failed_backup_is_no_bas
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_was_not_read_is_left_out_and_an_object_that_no_longer_matches_is_deleted() {
     let (store, mut definition) = (Store::new(), sample_definition(ARTICLE));
     definition["multiTenancyConfig"] = json!({"enabled": true});
@@ -299,6 +309,7 @@ fn a_tenant_that_was_not_read_is_left_out_and_an_object_that_no_longer_matches_i
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_object_that_one_replica_lacks_is_not_recorded_as_deleted() {
     let (store, mut definition) = (Store::cluster(3), sample_definition(ARTICLE));
     definition["replicationConfig"] = json!({"factor": 3});

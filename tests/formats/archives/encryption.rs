@@ -51,6 +51,7 @@ pub fn assert_hidden(world: &World) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_reads() {
     let world = secret_world(100);
     let mode = std::fs::metadata(world.at("a.key"))
@@ -132,6 +133,7 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_verification_without_the_private_key_finds_a_difference() {
     let world = secret_world(40);
     let night = format!("{NIGHT} --encrypt-to @a.pub --verify --activate-tenants");
@@ -169,6 +171,7 @@ fn rejects_are_encrypted_too() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_writer_without_its_state_folder_needs_the_index_key_which_opens_no_object() {
     let world = secret_world(60);
     new_key(&world, "index");
@@ -198,6 +201,7 @@ fn a_writer_without_its_state_folder_needs_the_index_key_which_opens_no_object()
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
     let world = secret_world(10);
     new_key(&world, "b");
@@ -261,6 +265,7 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_passphrase_from_a_profile_encrypts_and_another_one_is_noticed() {
     let world = secret_world(30);
     std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
@@ -295,6 +300,7 @@ fn a_passphrase_from_a_profile_encrypts_and_another_one_is_noticed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_deletes_only_after_its_encrypted_backup_was_decrypted() {
     let world = secret_world(20);
     new_key(&world, "wrong");
@@ -319,6 +325,7 @@ fn a_clear_deletes_only_after_its_encrypted_backup_was_decrypted() {
 
 /// In this process, which has no key.
 #[test]
+#[ignore = "thorough"]
 fn no_changed_byte_of_a_base_or_a_differential_is_accepted_without_a_key() {
     for flags in ["", "--encrypt-to @a.pub"] {
         let world = secret_world(9);

@@ -117,6 +117,7 @@ fn live_through(seed: u64) -> usize {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_kept_archive_restores_its_night_and_has_the_digest_of_a_full_backup() {
     let seeds = if is_whole_run() { 30 } else { 3 };
     let differentials: usize = (0..seeds).map(live_through).sum();

@@ -11,6 +11,7 @@ use super::*;
 const BACKUP: &str = "col backup Article -o b --encrypt-to @a.pub";
 
 #[test]
+#[ignore = "thorough"]
 fn a_key_file_of_a_rekey_has_the_mode_of_its_archive_and_is_verified() {
     let world = secret_world(3);
     new_key(&world, "new");
@@ -46,6 +47,7 @@ fn a_key_file_of_a_rekey_has_the_mode_of_its_archive_and_is_verified() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_passed_drill_counts_as_a_decryption() {
     let world = secret_world(3);
     world.run("col backup Article -o b --format jsonl").with(0);
@@ -65,6 +67,7 @@ fn a_passed_drill_counts_as_a_decryption() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_checkpoint_is_encrypted_with_the_index_key() {
     // The index of this many objects does not fit into a record.
     let world = secret_world(1_500);
@@ -104,6 +107,7 @@ fn a_checkpoint_is_encrypted_with_the_index_key() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn finished_jobs_of_a_lost_index_key_stop_no_backup_and_no_key_causes_a_warning() {
     let world = secret_world(3);
     let words = format!("{BACKUP} --checkpoint b/.jobs");
@@ -118,6 +122,7 @@ fn finished_jobs_of_a_lost_index_key_stop_no_backup_and_no_key_causes_a_warning(
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_records_no_value_of_an_object_that_differs() {
     let world = secret_world(9);
     let (store, old) = (world.store().clone(), world.store().dump(ARTICLE).remove(3));
@@ -143,6 +148,7 @@ fn a_job_records_no_value_of_an_object_that_differs() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_append_only_backup_deletes_nothing_of_a_checkpoint_in_its_bucket() {
     let (world, store) = (World::with(9), ObjectStore::start());
     for flags in ["", "", "--partition 0/1 --run-id night"] {

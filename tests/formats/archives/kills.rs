@@ -28,6 +28,7 @@ fn kill_at_every_request(world: &World, words: &str, prepare: impl Fn(), check: 
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_encrypted_backup_ends_the_same_and_shows_nothing_wherever_it_is_killed() {
     let world = secret_world(48);
     world
@@ -63,6 +64,7 @@ fn an_encrypted_backup_ends_the_same_and_shows_nothing_wherever_it_is_killed() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_restore_of_an_encrypted_differential_ends_the_same_wherever_it_is_killed() {
     let source = secret_world(60);
     let night = format!("{NIGHT} --encrypt-to @a.pub --batch-size 10");

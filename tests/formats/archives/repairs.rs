@@ -15,6 +15,7 @@ fn statuses(world: &World) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_damaged_base_is_replaced_in_the_same_run_and_counts_again_once_it_is_repaired() {
     let (world, base) = with_base("");
     let differential = world.run(NIGHT).with(0).path();
@@ -48,6 +49,7 @@ fn an_intact_archive_that_differed_is_good_again_once_it_equals_its_collection()
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_differential_without_one_of_its_files_keeps_all_other_objects() {
     for (format, folder, says, current) in [
         ("jsonl", "objects", "7 changes since the base lost", 95),

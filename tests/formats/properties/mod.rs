@@ -227,6 +227,7 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "thorough"]
     fn every_collection_comes_back_equal_whatever_the_network_and_the_user_do(world in world(), way in way()) {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         runtime.block_on(comes_back_equal(world, way));
@@ -344,11 +345,13 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "thorough"]
     fn every_definition_comes_back_equal_from_a_document(shape in shape()) {
         BENCH.runtime.block_on(shape_comes_back(&BENCH, shape, true));
     }
 
     #[test]
+    #[ignore = "thorough"]
     fn every_definition_comes_back_equal_from_a_folder(shape in shape()) {
         BENCH.runtime.block_on(shape_comes_back(&BENCH, shape, false));
     }

@@ -138,6 +138,7 @@ async fn settings_that_an_older_server_lacks_are_refused_without_force_schema() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_restore_with_a_changed_definition_is_resumed_by_its_id() {
     use elysiactl::commands::resume_job;
     use elysiactl::sandbox::{Rule, When};

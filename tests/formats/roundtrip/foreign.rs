@@ -48,6 +48,7 @@ async fn assert_restored(sandbox: &Sandbox, folder: &Path, name: &str, bytes: &[
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn documents_of_every_shape_are_restored() {
     let sandbox = sandbox_with("Article", 230).await;
     let folder = tempfile::tempdir().unwrap();
@@ -196,6 +197,7 @@ async fn an_object_with_invalid_unicode_is_rejected_and_the_others_are_restored(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_object_nested_60_000_levels_deep_is_rejected_and_the_others_are_restored() {
     let sandbox = sandbox_with("Article", 230).await;
     let folder = tempfile::tempdir().unwrap();
@@ -339,6 +341,7 @@ async fn a_document_without_any_object_of_its_collection_is_refused() {
 
 /// Such objects cannot be stored in a collection with tenants, and must not be dropped silently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn objects_without_a_tenant_are_refused_in_a_collection_with_tenants() {
     let sandbox = sandbox_with("Article", 230).await;
     let folder = tempfile::tempdir().unwrap();

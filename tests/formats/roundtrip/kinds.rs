@@ -249,6 +249,7 @@ async fn comes_back_over(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn every_kind_of_collection_is_restored_equal_in_every_layout() {
     for (row, (what, kind)) in kinds().into_iter().enumerate() {
         let sandbox = sandbox_of(&kind).await;
@@ -275,6 +276,7 @@ async fn only_values_that_grpc_cannot_transfer_use_rest() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_legacy_and_a_named_vector_in_one_collection_are_restored_equal() {
     let sandbox = sandbox_of(&plain([])).await;
     let client = Client::new(&sandbox.connection(), Role::Target).unwrap();
@@ -304,6 +306,7 @@ async fn a_legacy_and_a_named_vector_in_one_collection_are_restored_equal() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn ten_thousand_small_objects_are_restored_equal_by_four_lanes() {
     let sandbox = Sandbox::start(Settings::default()).await.unwrap();
     sandbox.store().fill("Kind", 10_000, 4, 3);

@@ -223,6 +223,7 @@ async fn values_that_only_the_collection_declares_are_written_with_force_schema(
 
 /// The server fails from request `from` on, for each `from`; the next run finishes the work.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn adding_properties_can_be_interrupted_between_any_two_requests() {
     let mut ended_early = 0;
     let faults = [unavailable(), Fault::ResetBefore, Fault::ResetAfter];

@@ -23,6 +23,7 @@ use elysiactl::weaviate::{Client, CollectionSource, Connection, ReadPlan, Role};
 use support::{backup_request, folder_and_session, restore_request, sandbox_with, session};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn every_kind_of_collection_is_restored_equal_in_every_layout() {
     let settings = Settings {
         ttl_schedule: true,
@@ -37,6 +38,7 @@ async fn every_kind_of_collection_is_restored_equal_in_every_layout() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_collection_is_restored_equal_in_every_format_and_compression() {
     let objects = support::sample::size(234_u64, 1_234);
     let sandbox = sandbox_with("Article", objects as usize).await;
@@ -151,6 +153,7 @@ async fn a_lane_ends_even_if_a_page_is_larger_than_its_budget() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn every_kind_of_collection_is_copied_equal() {
     let start = || {
         Sandbox::start(Settings {

@@ -47,6 +47,7 @@ fn owed(session: &Session) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn inactive_tenants_are_activated_eight_at_a_time_and_restored_as_inactive() {
     let sandbox = with_tenants(50).await;
     let before = sandbox.store().tenants("Kind");
@@ -79,6 +80,7 @@ async fn inactive_tenants_are_activated_eight_at_a_time_and_restored_as_inactive
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn activated_tenants_are_compared_before_they_are_deactivated() {
     let sandbox = with_tenants(50).await;
     let before = sandbox.store().tenants("Kind");
@@ -102,6 +104,7 @@ async fn activated_tenants_are_compared_before_they_are_deactivated() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn tenants_are_read_and_deactivated_even_if_a_reply_about_their_state_is_lost() {
     let sandbox = with_tenants(50).await;
     let before = sandbox.store().tenants("Kind");
@@ -159,6 +162,7 @@ async fn broken_backup(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn tenants_that_a_failed_backup_left_active_are_deactivated_when_it_is_resumed() {
     let sandbox = with_tenants(50).await;
     let before = sandbox.store().tenants("Kind");
@@ -282,6 +286,7 @@ async fn backups_and_restores_select_tenants_by_name_and_pattern() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn auto_tenant_creation_stays_on_during_a_merge() {
     let sandbox = with_tenants(6).await;
     let folder = tempfile::tempdir().unwrap();

@@ -84,6 +84,7 @@ impl WriteOnce {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_killed_at_each_upload_is_resumed_without_a_second_write() {
     let backup = format!("{BACKUP} --resume --verify --workers 1");
     for number in support::sample::one_in(3, 0..) {
@@ -101,6 +102,7 @@ fn a_backup_killed_at_each_upload_is_resumed_without_a_second_write() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_repeated_batch_with_other_objects_gets_a_part_of_its_own() {
     let bucket = WriteOnce::with(70);
     let backup = format!("{BACKUP} --resume --workers 1");
@@ -128,6 +130,7 @@ fn a_repeated_batch_with_other_objects_gets_a_part_of_its_own() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn readers_need_no_flag_and_another_key_prunes_all_that_is_left() {
     let bucket = WriteOnce::with(130);
     let old = file_name(&bucket.run(&format!("{BACKUP} --verify")).with(0).path());
@@ -170,6 +173,7 @@ fn readers_need_no_flag_and_another_key_prunes_all_that_is_left() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_second_host_is_locked_out_and_a_running_restore_keeps_its_archive() {
     let bucket = WriteOnce::with(130);
     let old = file_name(&bucket.run(BACKUP).with(0).path());
@@ -202,6 +206,7 @@ fn a_second_host_is_locked_out_and_a_running_restore_keeps_its_archive() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn encrypted_differentials_are_written_once_too() {
     let bucket = WriteOnce::with(130);
     let public = bucket.run("key new secret").with(0).stdout;

@@ -111,6 +111,7 @@ fn has_files(path: &Path) -> bool {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn thirty_nights_with_a_prune_after_each_leave_what_the_table_says() {
     let desk = Desk::with(0);
     for place in places(&desk) {
@@ -178,6 +179,7 @@ fn restore_held(desk: &Desk, words: &str) -> support::program::Running {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_archive_that_is_being_restored_survives_the_prunes_of_other_hosts() {
     for destination in ["backups", "s3://backups/nightly"] {
         let desk = Desk::with(130);
@@ -211,6 +213,7 @@ fn an_archive_that_is_being_restored_survives_the_prunes_of_other_hosts() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn no_decision_depends_on_the_catalogue_file() {
     let desk = Desk::with(0);
     for place in places(&desk) {
@@ -330,6 +333,7 @@ fn a_verified_backup_deletes_older_archives_of_its_group_only() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn two_prunes_at_once_delete_old_archives_and_nothing_else() {
     let desk = Desk::with(0);
     for place in places(&desk) {
@@ -363,6 +367,7 @@ fn two_prunes_at_once_delete_old_archives_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_last_complete_archive_of_each_collection_is_restored() {
     let desk = Desk::with(30);
     desk.world.store().fill("Other", 20, 4, 1);

@@ -46,8 +46,9 @@ fn row(format: &str, destination: &str) {
 }
 
 macro_rules! table {
-    ($($name:ident: $format:literal at $destination:literal;)*) => {
+    ($($(#[$mark:meta])* $name:ident: $format:literal at $destination:literal;)*) => {
         $(#[test]
+        $(#[$mark])*
         fn $name() {
             row($format, $destination);
         })*
@@ -58,7 +59,9 @@ table! {
     json_conforms_on_a_local_disk: "json" at "out";
     jsonl_conforms_on_a_local_disk: "jsonl" at "out";
     parquet_conforms_on_a_local_disk: "parquet" at "out";
+    #[ignore = "thorough"]
     jsonl_conforms_in_an_object_store: "jsonl" at "s3://backups/nightly";
+    #[ignore = "thorough"]
     parquet_conforms_in_an_object_store: "parquet" at "s3://backups/nightly";
 }
 
@@ -76,12 +79,13 @@ fn in_every_layout(desk: &Desk, codecs: &[&str], what: &str, check: impl Fn(&str
 
 /// On a local disk, the table of `roundtrip` does the same.
 #[test]
+#[ignore = "thorough"]
 fn every_kind_of_collection_comes_back_from_an_object_store() {
     all_kinds_come_back(&["zstd"]);
 }
 
 #[test]
-#[ignore = "takes a minute; .ci/run runs it"]
+#[ignore = "thorough"]
 fn every_kind_comes_back_with_the_other_compressions() {
     let codecs = support::sample::one_in(3, ["none", "gzip", "lz4"]);
     all_kinds_come_back(&Vec::from_iter(codecs));
@@ -135,6 +139,7 @@ fn every_kind_of_a_real_server_comes_back_from_an_object_store() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_requests_for_google_cloud_storage_conform() {
     let mut desk = Desk::with(OBJECTS);
     let key = r#"{"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}"#;
@@ -180,6 +185,7 @@ fn another_object_store_conforms() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_recipes_of_the_manual_work() {
     let desk = Desk::with(30);
     let lines = include_str!("../../../docs/howto/object-stores.md").lines();
@@ -208,6 +214,7 @@ fn an_object_store_takes_jsonl_unless_told_otherwise_and_refuses_documents() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_clear_saves_its_backup_in_an_object_store() {
     let desk = Desk::with(50);
     desk.run("col clear Article --force --backup-to s3://backups/before")
@@ -224,6 +231,7 @@ fn a_clear_saves_its_backup_in_an_object_store() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn parts_are_as_large_as_was_asked_for() {
     let desk = Desk::with(3_000);
     let parts = |size: &str| {
@@ -265,6 +273,7 @@ fn two_hosts(desk: &Desk) -> Ended {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn of_two_hosts_that_start_at_once_one_backs_up_and_one_ends_with_11() {
     for _ in 0..5 {
         let winner = two_hosts(&Desk::with(130));
@@ -273,6 +282,7 @@ fn of_two_hosts_that_start_at_once_one_backs_up_and_one_ends_with_11() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_store_that_ignores_conditions_is_named_and_still_takes_one_of_two_hosts() {
     let desk = Desk {
         store: ObjectStore::without_conditions(),

@@ -16,6 +16,7 @@ fn is_write(method: &Method) -> bool {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_killed_at_each_write_to_the_store_is_resumed_and_leaves_nothing_over() {
     for number in support::sample::one_in(4, 0..) {
         let desk = Desk::with(130);
@@ -74,6 +75,7 @@ fn complete(desk: &Desk, words: &str, draws: &mut fastrand::Rng) -> Ended {
 
 /// The number of seeds is that of `ELYSIACTL_TEST_SEEDS`.
 #[test]
+#[ignore = "thorough"]
 fn a_backup_and_a_restore_complete_while_the_store_fails_and_they_are_killed() {
     let seeds = std::env::var("ELYSIACTL_TEST_SEEDS")
         .map_or(support::sample::size(2, 3), |seeds| seeds.parse().unwrap());

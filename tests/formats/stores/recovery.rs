@@ -13,6 +13,7 @@ const NIGHTS: [&str; 2] = ["2026-01-01T02:00:00Z", "2026-01-02T02:00:00Z"];
 const PRUNE: &str = "backups prune --from s3://backups/nightly --keep-last 1 --force";
 
 #[test]
+#[ignore = "thorough"]
 fn files_that_cannot_be_parts_are_ignored_and_a_stray_part_is_an_error() {
     let desk = Desk::with(30);
     for place in places(&desk) {
@@ -46,6 +47,7 @@ fn a_finished_archive_that_lost_its_header_does_not_vanish_silently() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_undeleted_bucket_restores_and_the_next_backup_keeps_its_archives() {
     let desk = Desk::with(30);
     let backup = "col backup Article -o s3://backups";
@@ -76,6 +78,7 @@ fn an_undeleted_bucket_restores_and_the_next_backup_keeps_its_archives() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_archive_is_usable_right_after_a_prune_was_denied() {
     let desk = Desk::with(0);
     let [_, place] = places(&desk);
@@ -91,6 +94,7 @@ fn an_archive_is_usable_right_after_a_prune_was_denied() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_prune_keeps_and_reports_what_the_store_has_locked() {
     let desk = Desk::with(0);
     let [_, place] = places(&desk);

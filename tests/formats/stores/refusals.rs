@@ -113,6 +113,7 @@ fn a_refused_delete_names_the_flag() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_backup_and_a_restore_resume_after_their_token_has_expired() {
     let desk = Desk::with(130);
     let expire = || {
@@ -134,6 +135,7 @@ fn a_backup_and_a_restore_resume_after_their_token_has_expired() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_archive_in_cold_storage_is_not_called_damaged() {
     let desk = Desk::with(30);
     let archive = desk.run(BACKUP).with(0).path();
@@ -156,6 +158,7 @@ fn an_archive_in_cold_storage_is_not_called_damaged() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_error_within_the_reply_to_a_bulk_delete_is_retried() {
     let desk = Desk::with(3);
     let failed = "<DeleteResult><Error><Key>a/.elysiactl-probe</Key><Code>InternalError</Code>\
@@ -171,6 +174,7 @@ fn an_error_within_the_reply_to_a_bulk_delete_is_retried() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_store_without_bulk_delete_and_checksums_works() {
     let desk = Desk::with(3);
     let is_first = AtomicBool::new(true);
@@ -212,6 +216,7 @@ fn every_upload_has_a_checksum_and_the_chosen_encryption() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_upload_gets_time_according_to_its_size() {
     let mut desk = Desk::with(1500);
     desk.variables

@@ -41,6 +41,7 @@ fn mangled_requests_are_always_answered() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn mangled_calls_are_always_answered() {
     let runtime = runtime();
     let sandbox = runtime

@@ -32,6 +32,7 @@ const REPLAYED: usize = 1392;
 
 #[test]
 #[cfg_attr(without_shared, ignore = "needs ../shared")]
+#[cfg_attr(not(without_shared), ignore = "thorough")]
 fn the_sandbox_answers_the_recorded_exchanges_as_the_real_server_did() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/server/transcripts");
     let manifest = std::fs::read_to_string(folder.join("manifest.json")).expect("the recordings");
@@ -146,6 +147,7 @@ fn the_sandbox_knows_roles_users_and_vector_searches() {
 
 #[test]
 #[cfg_attr(without_shared, ignore = "needs ../shared")]
+#[cfg_attr(not(without_shared), ignore = "thorough")]
 fn recorded_calls_read_as_their_recorded_form() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/server/transcripts");
     let files = std::fs::read_dir(folder).expect("the recordings");

@@ -181,6 +181,7 @@ fn check(page: &Path) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn every_command_block_runs() {
     let mut pages = pages::all();
     if let Ok(names) = std::env::var("ELYSIACTL_TEST_PAGE") {

@@ -1,6 +1,7 @@
 //! Checks that README and docs are correct: their command blocks run, and the generated pages are current.
 //!
-//! `UPDATE_DOCS=1 cargo test --test project docs::` writes the generated pages and updates the output of the commands.
+//! `UPDATE_DOCS=1 cargo test --test project docs:: -- --include-ignored` writes the generated pages and
+//! updates the output of the commands.
 //! `ELYSIACTL_TEST_PAGE=nightly,README` runs only the blocks of these pages.
 
 mod blocks;

@@ -187,6 +187,7 @@ impl Recipe {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_line_in_the_readme() {
     let start = "elysiactl col backup --all";
     let line = format!("{start}{}", after(&read("README.md"), start));
@@ -204,11 +205,13 @@ fn crontab() -> Recipe {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_crontab() {
     crontab().survives_nights_with_failures();
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_systemd_unit() {
     let unit = read("deploy/systemd/elysiactl-backup.service");
     let number = |start: &str, unit_of_time: &str| -> usize {
@@ -234,6 +237,7 @@ fn the_systemd_unit() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_kubernetes_cronjob() {
     let job = read("deploy/kubernetes/base/cronjob.yaml");
     let number = |start: &str| -> usize { after(&job, start).parse().unwrap() };
@@ -242,6 +246,7 @@ fn the_kubernetes_cronjob() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_kubernetes_cronjob_without_a_volume() {
     let line = container_line(&read("deploy/kubernetes/s3/bucket.yaml"));
     let job = read("deploy/kubernetes/base/cronjob.yaml");
@@ -254,6 +259,7 @@ fn the_kubernetes_cronjob_without_a_volume() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_last_kubernetes_job_succeeds_only_when_every_share_is_done() {
     let world = world();
     let shares = read("deploy/kubernetes/partitions/shares.yaml");
@@ -360,6 +366,7 @@ fn the_slurm_array_of_collections() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_slurm_array_of_shares_and_its_last_step() {
     let world = world();
     let backup = "col backup Article -o backups --verify";
@@ -376,6 +383,7 @@ fn the_slurm_array_of_shares_and_its_last_step() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_there() {
     let (page, unit) = (
         read("docs/howto/nightly.md"),

@@ -134,6 +134,7 @@ fn product() -> Vec<(String, String)> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn imports_only_go_to_lower_floors_and_crates_stay_in_their_module() {
     let files = product();
     let found = files.iter().flat_map(|(path, text)| violations(path, text));

@@ -68,6 +68,7 @@ fn climbing_commands(files: &[(String, String)]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn there_are_no_cycles_hidden_imports_or_climbing_commands() {
     let files = product();
     assert_eq!(circles(&files), [""; 0], "import circles");

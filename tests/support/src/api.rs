@@ -9,6 +9,7 @@ use elysiactl::weaviate::Connection;
 
 /// A runner that declines every question.
 pub fn runner(session: &Session, server: &Connection) -> Runner {
+    crate::budget::spend();
     Runner::for_test(session.clone(), server)
 }
 

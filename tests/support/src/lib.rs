@@ -4,6 +4,7 @@
 //!   jobs. Start here.
 //! - [`program`]: runs the real program against a sandbox, and signals or kills it at a chosen request.
 //! - [`api`]: runs a request in this process, by the path that the program takes.
+//! - [`budget`]: limits the processes and jobs of a quick test.
 //! - [`sample`]: chooses the cases of a long sweep.
 //! - [`object_store`]: an S3 API with faults.
 //! - [`matrix`]: one table for the sandbox and for real servers: every kind of collection in every layout.
@@ -11,6 +12,7 @@
 //! The other functions are the parts of a fixture, for tests that need two servers or an unusual job.
 
 pub mod api;
+pub mod budget;
 mod checks;
 mod fixture;
 pub mod matrix;

@@ -195,6 +195,7 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "thorough"]
     fn random_objects_are_read_back_like_from_json_lines(objects in prop::collection::vec(object(), 1..20), page in 1usize..9) {
         let part = part_of(&objects, Codec::Zstd);
         prop_assert_eq!(objects_of(part, page).expect("objects"), through_lines(&objects));

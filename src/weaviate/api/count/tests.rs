@@ -103,6 +103,7 @@ fn ways(sandbox: &Sandbox) -> [bool; 3] {
 }
 
 #[tokio::test]
+#[ignore = "thorough"]
 async fn all_three_methods_return_the_same_counts() {
     let on = sandbox(true).await;
     assert_eq!(told(&client(&on, Transport::Auto)).await, expected());
@@ -182,6 +183,7 @@ async fn grpc_is_not_used_to_count_if_it_lacks_objects() {
 }
 
 #[tokio::test]
+#[ignore = "thorough"]
 async fn a_server_without_aggregate_is_asked_once() {
     for graphql in [true, false] {
         let sandbox = sandbox(graphql).await;
@@ -198,6 +200,7 @@ async fn a_server_without_aggregate_is_asked_once() {
 }
 
 #[tokio::test]
+#[ignore = "thorough"]
 async fn a_key_that_graphql_refuses_can_count_with_another_method() {
     let sandbox = sandbox(true).await;
     let refused = Fault::Status {

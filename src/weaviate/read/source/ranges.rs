@@ -234,6 +234,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "thorough"]
     async fn shares_are_even_for_random_and_sequential_ids_and_for_skewed_tenants() {
         let mut random = fastrand::Rng::with_seed(1);
         let mut any = |count: usize| Vec::from_iter((0..count).map(|_| random.u128(..)));

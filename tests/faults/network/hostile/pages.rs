@@ -58,6 +58,7 @@ fn pages() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_invalid_page_is_an_error_and_leaves_no_archive() {
     let mut fixture = Fixture::with_objects(1).start().await;
     fixture.patience = Duration::from_millis(60);

@@ -12,6 +12,7 @@ use super::{Liar, endless, honest, honest_to_the_end, reply};
 use crate::network::calls::shown;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn any_other_invalid_reply_is_an_error() {
     let mut fixture = Fixture::with_objects(1).start().await;
     let archive = fixture.archive().await;
@@ -70,6 +71,7 @@ fn with_tenants(definition: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn invalid_or_endless_tenants_and_aliases_are_an_error() {
     let mut fixture = Fixture::with_objects(1).start().await;
     fixture.patience = Duration::from_millis(40);

@@ -87,6 +87,7 @@ fn undated(count: u32) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_first_batch_rejected_entirely_because_of_the_definition_stops_the_job() {
     for count in [1, 9, 3_000] {
         for is_grpc in [true, false] {
@@ -112,6 +113,7 @@ async fn a_first_batch_rejected_entirely_because_of_the_definition_stops_the_job
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn a_partly_stored_batch_or_one_rejected_for_several_reasons_does_not_stop_the_job() {
     let mut one_is_good = undated(300);
     one_is_good[50] = object(51, None);

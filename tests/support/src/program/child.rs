@@ -157,6 +157,7 @@ impl Drop for Running {
 
 /// Starts a command.
 pub fn start(mut command: Command) -> Running {
+    crate::budget::spend();
     let_children_hear_hangups();
     let mut child = command.spawn().unwrap();
     let pid = Pid::from_child(&child);
@@ -196,7 +197,7 @@ pub fn has_passed_alone(test: &str) -> bool {
         return false;
     }
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.arg(test).env(ALONE, "1");
+    command.args([test, "--include-ignored"]).env(ALONE, "1");
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let ended = start(command).wait().with(0);
     assert!(ended.stdout.contains(" 1 passed"), "{ended:#?}");
