@@ -15,7 +15,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 SMALL = "--batch-size 4 --workers 1"
@@ -43,6 +43,9 @@ class Job:
     spoil: Callable | None = None  # changes the server after the backups of `before`
     keeps: str = ""  # a collection that it needs without naming it
     again: str = ""  # a request at which its resume is killed, too
+    prepare: Callable | None = None  # This changes the server before the backups.
+    stages: str = ""  # These are all stages of the job in order. A stage in brackets is not recorded.
+    stage: str = ""  # If this is set, only the requests of this stage or pass count.
 
 
 def import_articles(world):
@@ -132,6 +135,95 @@ SINCE_F60DDD8B = {
     # These two have files that 91d56b5f did not write.
     "backup-tenants": JOBS["backup-tenants"],
     "restore-tenants": JOBS["restore-tenants"],
+}
+
+
+def link_notes(world):
+    """Gives `Note` an alias, and references to another note and to an author."""
+    for name, target in {"next": "Note", "author": "Author"}.items():
+        world.call("POST", "/v1/schema/Note/properties", {"name": name, "dataType": [target]})
+    world.set_inactive("Note", ["cold"], "HOT")
+    for tenant, numbers, last in (("active", range(1, 6), 6), ("cold", range(7, 13), 16)):
+        world.write("Note", tenant, numbers, next=beacons("Note", last), author=beacons("Author", 21))
+    world.set_inactive("Note", ["cold"], "COLD")
+    world.call("POST", "/v1/aliases", {"alias": "Live", "class": "Note"})
+
+
+def beacons(name, number):
+    return [{"beacon": f"weaviate://localhost/{name}/{uuid.UUID(int=number)}"}]
+
+
+def lose_everything(world):
+    for path in ("aliases/Live", "schema/Note", "schema/Author"):
+        world.request("DELETE", f"/v1/{path}")
+
+
+def lose_notes(world, name="Note"):
+    """Deletes the inactive tenant and some notes, and adds a note that a merge must keep."""
+    world.request("DELETE", f"/v1/schema/{name}/tenants", b'["cold"]')
+    for number in (2, 3, 4):
+        world.request("DELETE", f"/v1/objects/{name}/{uuid.UUID(int=number)}?tenant=active")
+    world.write(name, "active", [91])
+
+
+def change_notes(world, name="Note"):
+    lose_notes(world, name)
+    world.write(name, "active", [-1])
+
+
+def copy_and(change):
+    """Returns a function that copies `Note` to `Copy` and applies `change` to the copy."""
+
+    def spoil(world):
+        world.output("col copy Note Copy --activate-tenants")
+        remove(world.root / "state")
+        change(world, "Copy")
+
+    return spoil
+
+
+def staged(words, stages, spoil=None):
+    """A job on the linked notes that is recorded once for each of its stages."""
+    before = tuple(it for it in (NOTES, AUTHORS) if f"in/{it.split()[2]}" in words)
+    return Job(f"{words} --force {SMALL}", "", 0, before, spoil=spoil, keeps="Author Note", prepare=link_notes, stages=stages)
+
+
+WRITE = "(PUT|PATCH|DELETE) |POST /v1/(?!graphql)"
+RESTORE = "col restore in/Note.json.zst"
+COPY = "col copy Note Copy --activate-tenants"
+FILL = "create-tenants objects references"
+FILLED = "[create] [create-tenants] [objects] [references]"
+STAGED = {
+    "restore": staged(
+        f"{RESTORE} in/Author.json.zst --verify", f"create {FILL} make-searchable count verify settle release", lose_everything
+    ),
+    "merge": staged(
+        f"{RESTORE} --merge --on-conflict fail --verify",
+        f"create check-conflicts {FILL} make-searchable count verify settle release",
+        lose_notes,
+    ),
+    "merge-skip": staged(f"{RESTORE} --merge --on-conflict skip", "objects references", change_notes),
+    "merge-overwrite": staged(f"{RESTORE} --merge", "objects references", change_notes),
+    "replace": staged(
+        f"{RESTORE} --replace --verify", f"create {FILL} delete make-searchable count verify settle release", change_notes
+    ),
+    "replace-inactive": staged(f"{RESTORE} --replace", "[create] [create-tenants] objects delete", import_notes),
+    "switch": staged(
+        f"{RESTORE} --name Copy --switch-alias Live", f"{FILLED} [make-searchable] [count] settle [release] switch-aliases"
+    ),
+    "copy": staged(
+        "col copy Note Author --to : --name-suffix Copy --activate-tenants --catch-up --verify --switch-alias Live=Note",
+        f"create {FILL} catch-up make-searchable compare verify settle switch-alias release",
+    ),
+    "copy-merge": staged(
+        f"{COPY} --merge --on-conflict fail --verify",
+        f"create check-conflicts {FILL} make-searchable compare verify settle release",
+        copy_and(lose_notes),
+    ),
+    "copy-newer": staged(f"{COPY} --merge --on-conflict newer", "objects references", copy_and(change_notes)),
+    "copy-ids": staged(f"{COPY} --ids @ids.txt --skip-references", "[create] [create-tenants] find-ids"),
+    "migration": staged(f"{COPY} --block-writes --switch-alias Live --drain 1ms", f"{FILLED} cut-over"),
+    "standby": staged(f"{COPY} --sync", f"{FILLED} [make-searchable] record-standby [settle] [release] sync"),
 }
 
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
@@ -271,7 +363,9 @@ class Proxy(http.server.BaseHTTPRequestHandler):
             hits = json.loads(reply)["data"]["Get"]["found"]
             hits = [it for it in hits if it["_additional"]["id"] != world.unfindable]
             reply = json.dumps({"data": {"Get": {"found": hits}}}).encode()
-        if world.job and re.match(world.job.request, f"{self.command} {self.path}"):
+        stage, request = world.stage(), f"{self.command} {self.path}"
+        world.requests.setdefault(stage, []).append(request)
+        if world.job and world.job.stage == stage and re.match(world.job.request, request):
             world.seen += 1
             if world.seen == world.job.count and world.job in STATES.values():
                 world.child.terminate()
@@ -297,10 +391,12 @@ class World:
     def __init__(self, options):
         self.options, self.job, self.seen, self.child = options, None, 0, None
         self.unfindable = None  # the id of an object that searches miss until it is written
+        self.requests = {}  # Each stage has the list of its requests.
 
     def __enter__(self):
         self.root = Path(f"{Path(tempfile.mkdtemp()).resolve()}/".ljust(ROOT_LENGTH, "_"))
         self.root.mkdir()
+        self.messages = self.root.with_name("messages")
         words = [self.options.sandbox, "sandbox", "--port", "0", "--json"]
         self.sandbox = subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env={})
         started = json.loads(self.sandbox.stdout.readline())
@@ -330,6 +426,28 @@ class World:
         assert status == 200, (path, reply)
         return json.loads(reply)
 
+    def stage(self):
+        """The current pass of the job, or else the first of its stages whose name the journal lacks."""
+        job, folders = self.job, list(self.root.glob("state/elysiactl/jobs/[0-9a-f]*/journal"))
+        if not (job and job.stages and folders):
+            return ""
+        phase = json.loads(folders[0].with_name("state.json").read_text())["stage"]
+        if phase.startswith("moving"):
+            # The state keeps this phase during both passes and the next stage, so only the messages tell them apart.
+            _, has_references, later = self.messages.read_text().partition("writing the references\n")
+            if not later:
+                return "references" if has_references else "objects"
+        elif phase not in ("preparing", "finishing"):
+            return ""
+        journal = b"".join(it.read_bytes() for it in folders[0].rglob("*") if it.is_file())
+        for stage in re.findall(r"[\w-]+", job.stages):
+            if stage in ("objects", "references"):
+                if phase == "preparing":
+                    break
+            elif bytes([len(stage)]) + stage.replace("-", " ").encode() not in journal:
+                return stage
+        return ""
+
     def set_inactive(self, name, tenants, status):
         if tenants:
             self.call("PUT", f"/v1/schema/{name}/tenants", [{"name": it, "activityStatus": status} for it in tenants])
@@ -343,9 +461,9 @@ class World:
             self.write(name, tenant, batch["numbers"])
         self.set_inactive(name, collection["inactive"], "COLD")
 
-    def write(self, name, tenant, numbers):
+    def write(self, name, tenant, numbers, **references):
         objects = [
-            {"class": name, "id": str(uuid.UUID(int=abs(n))), "properties": {"title": str(n)}, "vector": [n, 0.5]}
+            {"class": name, "id": str(uuid.UUID(int=abs(n))), "properties": {"title": str(n)} | references, "vector": [n, 0.5]}
             | ({"tenant": tenant} if tenant else {})
             for n in numbers
         ]
@@ -368,6 +486,9 @@ class World:
                     number = int(it["properties"]["title"])
                     batch = {"tenant": tenant, "created": it["creationTimeUnix"], "updated": it["lastUpdateTimeUnix"]}
                     batch |= {"vector": it["vector"]} if it["vector"] != [number, 0.5] else {}
+                    links = {key: value for key, value in it["properties"].items() if key != "title"}
+                    links = {key: [{"beacon": link["beacon"]} for link in value] for key, value in links.items()}
+                    batch |= {"references": links} if links else {}
                     batches.setdefault(str(batch), batch | {"numbers": []})["numbers"].append(number)
             self.set_inactive(name, inactive, "COLD")
             found.append(
@@ -386,9 +507,12 @@ class World:
     def run(self, words, **variables):
         environment = {"HOME": self.root, "XDG_STATE_HOME": self.root / "state", "WEAVIATE_URL": self.url}
         environment |= {"WEAVIATE_GRPC_URL": self.grpc, "ELYSIACTL_TRANSPORT": "rest"} | variables
-        pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-        self.child = subprocess.Popen([self.options.program, *words.split()], cwd=self.root, env=environment, **pipes)
-        return subprocess.CompletedProcess(words, None, *self.child.communicate(timeout=120)), self.child.returncode
+        environment |= {"ELYSIACTL_VERBOSE": "1"} if self.job and self.job.stages else {}
+        with self.messages.open("w") as messages:
+            pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": messages}
+            self.child = subprocess.Popen([self.options.program, *words.split()], cwd=self.root, env=environment, **pipes)
+        output, _ = self.child.communicate(timeout=120)
+        return subprocess.CompletedProcess(words, None, output, self.messages.read_bytes()), self.child.returncode
 
     def output(self, words, **variables):
         ended, code = self.run(words, **variables)
@@ -418,7 +542,7 @@ class World:
         own = {str(self.root): "{root}", self.url: "{url}", self.grpc: "{grpc}"}
         own[f'"{socket.gethostname()}"'] = '"{host}"'
         for path in (it for it in source.rglob("*") if it.is_file()):
-            if path.name.startswith(".claim-") or ".readers" in path.parts:
+            if path.name.startswith(".claim-") or path.name.endswith(".json.tmp") or ".readers" in path.parts:
                 continue
             content, to = path.read_bytes(), target / path.relative_to(source)
             if content.startswith(b"elysiactl checkpoint"):
@@ -440,18 +564,24 @@ class World:
             to.write_bytes(content)
 
 
+def set_up(world, job):
+    if job.prepare:
+        job.prepare(world)
+    for words in job.before:
+        world.backup(f"{words} {world.label()}", words.split()[2] + ".json.zst")
+    for path in [*world.root.glob("in/.*"), world.root / "state"]:
+        remove(path)
+    for name in (it for it in INPUTS if it in job.words):
+        (world.root / name).write_text(INPUTS[name])
+    for name in {"Article", "Author", "Note"} - {*job.keeps.split(), *job.words.split()}:
+        world.request("DELETE", f"/v1/schema/{name}")
+    if job.spoil:
+        job.spoil(world)
+
+
 def record_job(options, job, target):
     with World(options) as world:
-        for words in job.before:
-            world.backup(f"{words} {world.label()}", words.split()[2] + ".json.zst")
-        for path in [*world.root.glob("in/.*"), world.root / "state"]:
-            remove(path)
-        for name in (it for it in INPUTS if it in job.words):
-            (world.root / name).write_text(INPUTS[name])
-        for name in {"Article", "Author", "Note"} - {job.keeps, *job.words.split()}:
-            world.request("DELETE", f"/v1/schema/{name}")
-        if job.spoil:
-            job.spoil(world)
+        set_up(world, job)
         words = f"{job.words} {world.label()}".strip() if job.words.startswith("col backup") else job.words
         world.job = job
         ended, code = world.run(words, ELYSIACTL_JOURNAL_STORE=job.store)
@@ -461,7 +591,7 @@ def record_job(options, job, target):
         if job.again:
             world.job, world.seen = Job(words, job.again, 1), 0
             ended, code = world.run(words + " --resume")
-        assert code == -9, (code, ended)
+        assert code == -9 and world.stage() == job.stage, (code, ended)
         world.job = None
         world.save(world.root, target / "files")
         (target / "command.txt").write_text(words + "\n")
@@ -474,6 +604,23 @@ def record_jobs(options, target):
     for name, job in (SINCE_F60DDD8B if options.commit == "f60ddd8b" else JOBS).items():
         if job.only in ("", options.commit) and not (target / "jobs" / name).exists():
             record_job(options, job, target / "jobs" / name)
+
+
+def record_stages(options, target):
+    """Kills each job in each stage: at the middle one of its writes, or of its reads if it writes nothing."""
+    for name, job in STAGED.items():
+        with World(options) as world:
+            set_up(world, job)
+            world.job = job
+            world.output(job.words)
+        for stage in (it for it in job.stages.split() if not it.startswith("[")):
+            requests, folder = world.requests.get(stage, []), target / "jobs" / f"{name}.{stage}"
+            writes = [it for it in requests if re.match(WRITE, it)]
+            if not requests:
+                print(f"left out, because it sends no request: {folder.name}")
+            elif not folder.exists():
+                count = len(writes or requests) // 2 + 1
+                record_job(options, replace(job, stage=stage, request=WRITE if writes else "", count=count), folder)
 
 
 def record_states(options, target):
@@ -535,6 +682,19 @@ def earlier_lines(target, name):
     return {line for it in lists for line in it.read_text().splitlines()}
 
 
+def sections(text):
+    """Each line of a list with the indented lines below it."""
+    return [(head, items.splitlines(True)) for head, items in re.findall(r"^(\S.*\n)((?: .*\n)*)", text, re.MULTILINE)]
+
+
+def write_new_items(target, name, text):
+    """Writes a list without the indented lines that another release has below the same line."""
+    earlier = "".join(it.read_text() for it in target.parent.glob(f"*/{name}") if it.parent != target)
+    known = {(head, item) for head, items in sections(earlier) for item in items}
+    new = (head + "".join(it for it in items if (head, it) not in known) for head, items in sections(text))
+    (target / name).write_text("".join(new))
+
+
 def record_metrics(options, target):
     """The metrics that no earlier release had."""
     text = ""
@@ -589,7 +749,7 @@ def record_output(options, target):
                 new = sorted(it for it in found if it not in known or it.startswith("plan."))
                 text += f"{code} {words}\n" + "".join(f"  {it}\n" for it in new)
                 known |= found
-    (target / "output.txt").write_text(text)
+    write_new_items(target, "output.txt", text)
 
 
 def flags(world, command):
@@ -616,7 +776,7 @@ def record_commands(options, target):
         lines = list(flags(world, ""))
     everywhere = lines[1 : next(n for n, line in enumerate(lines) if n and line[0] != " ")]
     own = [line for line in lines[len(everywhere) + 1 :] if line not in everywhere]
-    (target / "commands.txt").write_text("\n".join([lines[0], *everywhere, *own]) + "\n")
+    write_new_items(target, "commands.txt", "\n".join([lines[0], *everywhere, *own]) + "\n")
 
 
 def record_variables(options, target):
@@ -660,13 +820,15 @@ def record_schema(options, target):
     kinds = json.loads(subprocess.check_output(words, cwd=target))["$defs"]
     lines = (line for kind, schema in kinds.items() for line in described(schema, kind, False))
     common = re.compile(r"\w+\.(schema|type|time|job) ")
-    (target / "schema.txt").write_text("".join(f"{line}\n" for line in lines if not common.match(line)))
+    known = earlier_lines(target, "schema.txt")
+    (target / "schema.txt").write_text("".join(f"{line}\n" for line in lines if not common.match(line) and line not in known))
 
 
 def main():
     parts = {
         "archives": record_archives,
         "jobs": record_jobs,
+        "stages": record_stages,
         "states": record_states,
         "differentials": record_differentials,
         "nights": record_nights,

@@ -7,8 +7,9 @@ use crate::released::{RELEASES, copy_folder, entries, id, released, server};
 
 #[test]
 fn archives_of_every_release_are_verified_and_restored() {
+    support::budget::raise_to(50);
     let mut count = 0;
-    // `f60ddd8b` wrote the formats of the release before it.
+    // The later releases wrote the formats of `91d56b5f`.
     for release in &RELEASES[..3] {
         let world = server(&released("server.json"));
         let folder = world.path().join(release);

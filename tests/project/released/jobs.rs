@@ -9,17 +9,17 @@ use support::program::{Ended, World};
 use crate::released::{Collection, entries, id, read, released, server, unpack};
 
 /// A killed job, with its files and its server as they were.
-struct KilledJob {
-    world: World,
-    id: String,
+pub struct KilledJob {
+    pub world: World,
+    pub id: String,
     /// The command line that started it.
-    words: String,
+    pub words: String,
     /// The folder with the recording.
-    folder: PathBuf,
+    pub folder: PathBuf,
 }
 
 impl KilledJob {
-    fn of(folder: &Path) -> KilledJob {
+    pub fn of(folder: &Path) -> KilledJob {
         let world = server(&folder.join("killed.json"));
         let replacements = replacements(&world, &Collection::all_in(&folder.join("killed.json")));
         unpack(&folder.join("files"), world.path(), &replacements);
@@ -50,7 +50,7 @@ impl KilledJob {
     }
 
     /// Requires that nothing is left to finish or to undo.
-    fn assert_nothing_is_left(&self) {
+    pub fn assert_nothing_is_left(&self) {
         assert_eq!(self.world.unfinished(), None);
         assert_eq!(self.world.hidden("out"), [""; 0]);
         for name in self.world.store().collections() {
@@ -59,7 +59,7 @@ impl KilledJob {
     }
 
     /// Requires the server that the release left at the end, and a complete archive.
-    fn assert_is_finished(&self) {
+    pub fn assert_is_finished(&self) {
         self.assert_nothing_is_left();
         let finished = server(&self.folder.join("finished.json"));
         let (store, expected) = (self.world.store(), finished.store());
@@ -80,7 +80,7 @@ impl KilledJob {
     }
 
     /// Requires that the run continued this job and kept its work.
-    fn assert_was_continued(&self, ended: &Ended) {
+    pub fn assert_was_continued(&self, ended: &Ended) {
         let summary = ended.json().pop().unwrap();
         let job = &summary["jobs"][0];
         assert_eq!(job["job"], self.id.as_str(), "{ended:#?}");
@@ -142,6 +142,7 @@ fn cancel(job: &KilledJob, unidentified: &[&str]) {
 
 #[test]
 fn jobs_of_74c35ea_are_continued_by_their_id() {
+    support::budget::raise_to(20);
     for_each_job("74c35ea", |job| {
         let ended = job.world.run(&format!("jobs resume {} --json", job.id));
         job.assert_was_continued(&ended.with(0));
@@ -150,6 +151,7 @@ fn jobs_of_74c35ea_are_continued_by_their_id() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_of_74c35ea_are_continued_by_their_command() {
     for_each_job("74c35ea", |job| {
         let ended = job.world.run(&format!("{} --resume --json", job.words));
@@ -159,12 +161,14 @@ fn jobs_of_74c35ea_are_continued_by_their_command() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_of_74c35ea_are_cancelled() {
     for_each_job("74c35ea", |job| cancel(job, &[]));
 }
 
 #[test]
 fn jobs_of_91d56b5f_are_continued_by_their_id() {
+    support::budget::raise_to(20);
     for_each_job("91d56b5f", |job| {
         let ended = job.world.run(&format!("jobs resume {} --json", job.id));
         job.assert_was_continued(&ended.with(0));
@@ -173,6 +177,7 @@ fn jobs_of_91d56b5f_are_continued_by_their_id() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_of_91d56b5f_are_continued_by_their_command() {
     for_each_job("91d56b5f", |job| {
         let ended = job.world.run(&format!("{} --resume --json", job.words));
@@ -182,6 +187,7 @@ fn jobs_of_91d56b5f_are_continued_by_their_command() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_of_91d56b5f_are_cancelled() {
     for_each_job("91d56b5f", |job| cancel(job, &[]));
 }
@@ -203,6 +209,7 @@ fn jobs_of_f60ddd8b_are_continued_by_their_id() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_of_f60ddd8b_are_continued_by_their_command() {
     for_each_job("f60ddd8b", |job| {
         finish(job, &format!("{} --resume --json", job.words));
@@ -210,6 +217,7 @@ fn jobs_of_f60ddd8b_are_continued_by_their_command() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_of_f60ddd8b_are_cancelled_and_their_temporary_changes_undone() {
     for_each_job("f60ddd8b", |job| {
         let (store, aliases) = (job.world.store(), job.world.store().aliases());
@@ -242,12 +250,14 @@ fn finish_without_journal(job: &KilledJob, words: &str) {
 
 #[test]
 fn jobs_of_791078a_are_finished_by_their_id() {
+    support::budget::raise_to(30);
     for_each_job("791078a", |job| {
         finish_without_journal(job, &format!("jobs resume {} --json", job.id));
     });
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_of_791078a_are_finished_by_their_command() {
     for_each_job("791078a", |job| {
         finish_without_journal(job, &format!("{} --resume --json", job.words));
@@ -267,6 +277,7 @@ fn a_restore_of_two_archives_by_791078a_is_finished_one_archive_at_a_time() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_of_791078a_are_cancelled() {
     for_each_job("791078a", |job| {
         cancel(job, &["restore-tenants", "restore-merge-tenant"]);
@@ -274,6 +285,7 @@ fn jobs_of_791078a_are_cancelled() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_job_of_791078a_does_not_change_a_collection_of_somebody_else() {
     for name in [
         "restore",

@@ -69,6 +69,7 @@ pub fn spellings(line: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn released_commands_accept_their_flags_and_values() {
     for release in &RELEASES[1..] {
         accepts_flags_of(release);
@@ -92,7 +93,7 @@ fn accepts_flags_of(release: &str) {
         let flags = command.items.iter().chain(inherited);
         let flags: Vec<Vec<String>> = flags.map(|line| spellings(line)).collect();
         // The parser checks each flag and its value before it reaches --help, and conflicts only after that.
-        for round in 0..flags.iter().map(Vec::len).max().unwrap() {
+        for round in 0..flags.iter().map(Vec::len).max().unwrap_or(0) {
             let typed = flags.iter().filter_map(|flag| flag.get(round).cloned());
             let typed = typed.collect::<Vec<_>>().join(" ");
             let ended = world.run(&format!("{words} {typed} --help"));
@@ -103,6 +104,7 @@ fn accepts_flags_of(release: &str) {
 
 #[test]
 fn released_aliases_name_the_same_commands() {
+    support::budget::raise_to(30);
     let world = World::with(0);
     let help = |words: &str| world.run(&format!("{words} --help")).with(0).stdout;
     for line in list("74c35ea/aliases.txt") {
@@ -112,6 +114,7 @@ fn released_aliases_name_the_same_commands() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn released_variables_are_read() {
     let world = world();
     let lists = [
@@ -152,7 +155,8 @@ fn released_configuration_keys_are_accepted() {
     let world = World::with(0);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
-    let profiles = RELEASES[1..]
+    // `089ecc31` added no key.
+    let profiles = RELEASES[1..4]
         .iter()
         .map(|it| read(&released(it).join("config.toml")));
     std::fs::write(folder.join("config.toml"), profiles.collect::<String>()).unwrap();
@@ -230,7 +234,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
             today.extend(labels.map(|(label, _)| format!("{name} label {label}")));
         }
     }
-    // `f60ddd8b` added none.
+    // The later releases added none.
     for release in &RELEASES[1..3] {
         assert_none_is_missing(&list(&format!("{release}/metrics.txt")), &today);
     }
@@ -297,6 +301,7 @@ fn members(value: &Value, path: &str, lines: &mut BTreeSet<String>) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn commands_print_the_json_members_and_exit_codes_of_every_release() {
     for release in RELEASES {
         let world = world();

@@ -7,6 +7,7 @@ mod library;
 mod lists;
 mod nights;
 mod parsers;
+mod stages;
 mod states;
 #[rustfmt::skip]
 #[path = "../../released/f60ddd8b/library.rs"]
@@ -25,7 +26,7 @@ use support::program::World;
 use uuid::Uuid;
 
 /// The released commits, oldest first.
-const RELEASES: [&str; 4] = ["791078a", "74c35ea", "91d56b5f", "f60ddd8b"];
+const RELEASES: [&str; 5] = ["791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31"];
 
 /// A path below this folder.
 fn released(path: &str) -> PathBuf {
@@ -119,6 +120,9 @@ struct Objects {
     updated: Option<i64>,
     /// Set if the vector is not that of the number, because a repair has changed one bit.
     vector: Option<Value>,
+    /// The reference properties that all of these objects have.
+    #[serde(default)]
+    references: serde_json::Map<String, Value>,
     numbers: Vec<i32>,
 }
 
@@ -154,21 +158,40 @@ impl Collection {
         for tenant in &self.tenants {
             store.add_tenant(name, tenant, Activity::Hot);
         }
+        let mut with_references = Vec::new();
         // Objects that had the same creation time get the same one again.
         let mut batches = std::collections::BTreeMap::<i64, Vec<Value>>::new();
         for objects in &self.objects {
             for number in &objects.numbers {
                 let tenant = Some(&objects.tenant).filter(|tenant| !tenant.is_empty());
                 let vector = objects.vector.clone().unwrap_or(json!([number, 0.5]));
-                batches.entry(objects.created).or_default().push(json!({
+                let mut object = json!({
                     "class": name, "id": id(*number), "tenant": tenant,
                     "properties": {"title": number.to_string()}, "vector": vector,
-                }));
+                });
+                batches
+                    .entry(objects.created)
+                    .or_default()
+                    .push(object.clone());
+                if !objects.references.is_empty() {
+                    let properties = object["properties"].as_object_mut().unwrap();
+                    properties.extend(objects.references.clone());
+                    with_references.push(object);
+                }
             }
         }
-        for objects in batches.values() {
+        let write = |objects: &[Value]| {
             let body = json!({"objects": objects}).to_string();
-            support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
+            let reply = support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
+            assert!(
+                reply.contains("SUCCESS") && !reply.contains("FAILED"),
+                "{reply}"
+            );
+        };
+        batches.values().for_each(|objects| write(objects));
+        // The server refuses a reference to an object that does not exist yet.
+        if !with_references.is_empty() {
+            write(&with_references);
         }
         assert_eq!(store.count(name), batches.values().flatten().count());
         for objects in &self.objects {

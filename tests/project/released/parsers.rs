@@ -16,6 +16,7 @@ fn words(line: &str) -> impl Iterator<Item = OsString> {
 
 /// The structs have the flags of `74c35ea`. Pairs show which flags need or exclude each other.
 #[test]
+#[ignore = "thorough"]
 fn both_parsers_agree_on_every_flag_and_every_pair_of_flags() {
     let mut parsers = [Cli::command(), args::command()];
     let mut accept = |line: &str| {

@@ -1,0 +1,123 @@
+//! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages.
+//!
+//! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
+
+use std::panic::catch_unwind;
+
+use elysiactl::sandbox::Activity;
+use support::{assert_findable, budget};
+
+use crate::released::jobs::KilledJob;
+use crate::released::{entries, released};
+
+/// Runs the check on every recording whose name starts with `prefix`, and names those that fail.
+fn for_each_stage(prefix: &str, check: fn(&KilledJob)) {
+    let mut folders = entries(&released("089ecc31/jobs"));
+    folders.retain(|it| {
+        it.file_name()
+            .unwrap()
+            .to_string_lossy()
+            .starts_with(prefix)
+    });
+    assert!(!folders.is_empty(), "no recording starts with `{prefix}`");
+    budget::raise_to(2 * folders.len());
+    folders.retain(|folder| catch_unwind(|| check(&KilledJob::of(folder))).is_err());
+    assert!(folders.is_empty(), "failed: {folders:#?}");
+}
+
+/// These merges had not yet recorded which collection they write to, so their plan must be confirmed again.
+fn is_unidentified(job: &KilledJob) -> bool {
+    job.folder.ends_with("merge.create") || job.folder.ends_with("copy-merge.create")
+}
+
+fn finish(job: &KilledJob, words: &str) {
+    let ended = job.world.run(words).with(0);
+    // As in the release, a new job replaces such a merge, and a sync whose standby exists.
+    if !is_unidentified(job) && !job.folder.ends_with("standby.sync") {
+        job.assert_was_continued(&ended);
+    }
+    job.assert_is_finished();
+    for name in job.world.store().collections() {
+        assert_findable(job.world.store(), &name, words);
+    }
+}
+
+fn resume_by_id(job: &KilledJob) {
+    let words = format!("jobs resume {} --json", job.id);
+    if !is_unidentified(job) {
+        return finish(job, &words);
+    }
+    let writes = job.world.writes();
+    let refused = job.world.run(&words).with(8);
+    assert!(refused.stderr.contains("pass --moved"), "{refused:#?}");
+    assert_eq!(job.world.writes(), writes);
+    finish(job, &format!("{words} --moved"));
+}
+
+#[test]
+fn a_restore_is_continued_from_each_stage() {
+    for_each_stage("restore", resume_by_id);
+}
+
+#[test]
+fn a_merge_is_continued_from_each_stage() {
+    for_each_stage("merge", resume_by_id);
+}
+
+#[test]
+fn a_replace_is_continued_from_each_stage() {
+    for_each_stage("replace", resume_by_id);
+}
+
+#[test]
+fn a_restore_that_switches_an_alias_is_continued_from_each_stage() {
+    for_each_stage("switch", resume_by_id);
+}
+
+#[test]
+fn a_copy_is_continued_from_each_stage() {
+    for_each_stage("copy", resume_by_id);
+}
+
+#[test]
+fn a_live_migration_is_continued_from_each_stage() {
+    for_each_stage("migration", resume_by_id);
+}
+
+#[test]
+fn a_first_sync_is_continued_from_each_stage() {
+    for_each_stage("standby", resume_by_id);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn every_job_is_continued_by_its_command_from_each_stage() {
+    for_each_stage("", |job| {
+        finish(job, &format!("{} --resume --json", job.words))
+    });
+}
+
+#[test]
+#[ignore = "thorough"]
+fn every_job_is_cancelled_in_each_stage_without_a_loss() {
+    for_each_stage("", |job| {
+        let store = job.world.store();
+        let contents = || {
+            Vec::from_iter(
+                store
+                    .collections()
+                    .into_iter()
+                    .map(|name| (store.dump(&name), name)),
+            )
+        };
+        let before = (contents(), store.aliases());
+        job.world
+            .run(&format!("jobs cancel {} --force", job.id))
+            .with(0);
+        job.assert_nothing_is_left();
+        assert_eq!((contents(), store.aliases()), before);
+        if job.words.starts_with("col copy") {
+            assert_eq!(store.tenants("Note")["cold"], Activity::Cold);
+        }
+    });
+}
