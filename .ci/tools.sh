@@ -1,0 +1,29 @@
+# shellcheck shell=bash
+# Installs missing tools below target/tools. The other scripts source this file in the root of the repository.
+tools=$PWD/target/tools
+PATH=$PATH:$tools/usr/bin
+
+# Unpacks a Debian package unless its program exists. Needs no root, and starts no service.
+unpack() {
+  local program=$1 package=$2
+  command -v "$program" > /dev/null && return
+  local apt=(apt-get -qq -o "Dir::State::Lists=$tools/lists" -o "Dir::Cache=$tools/cache" -o "APT::Sandbox::User=$(id -un)")
+  mkdir -p "$tools"/{lists,cache/archives}/partial
+  "${apt[@]}" update
+  # Debian 13 has a package for promtool alone.
+  (cd "$tools" && { "${apt[@]}" download "$program" 2> /dev/null || "${apt[@]}" download "$package"; })
+  dpkg-deb --extract "$tools"/*.deb "$tools"
+  rm "$tools"/*.deb
+}
+
+# Installs a subcommand of cargo unless it exists. conda-forge has it ready, whereas cargo needs minutes to compile it.
+cargo_tool() {
+  local name=$1 version=$2 installer
+  PATH=$PATH:$tools/$name/bin
+  command -v "$name" > /dev/null && return
+  for installer in micromamba conda; do
+    command -v "$installer" > /dev/null || continue
+    "$installer" create --quiet --yes --prefix "$tools/$name" --override-channels --channel conda-forge "$name=$version" && return
+  done
+  cargo install --locked --debug --root "$tools/$name" "$name@$version"
+}
