@@ -13,6 +13,9 @@ mod states;
 #[path = "../../released/f60ddd8b/library.rs"]
 mod later_library;
 #[rustfmt::skip]
+#[path = "../../released/089ecc31/library.rs"]
+mod library_of_089ecc31;
+#[rustfmt::skip]
 #[path = "../../released/91d56b5f/library.rs"]
 mod whole_library;
 
