@@ -125,7 +125,6 @@ fn without_the_server_the_archives_are_still_shown() {
 }
 
 #[test]
-#[ignore = "thorough"]
 fn a_killed_backup_shows_as_a_job_with_tenants_left_active() {
     let world = safe_world();
     let (store, mut definition) = (world.store(), sample_definition("Tenanted"));

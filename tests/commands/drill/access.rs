@@ -86,7 +86,6 @@ fn assert_keys(world: &World, target: &World, printed: &str) {
 }
 
 #[test]
-#[ignore = "thorough"]
 fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
     let (source, target) = (source(), with_roles());
     let restore = format!("{} --new-keys-to keys.json", restore(&source));
