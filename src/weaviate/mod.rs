@@ -4,8 +4,11 @@
 //! Calls repeat only a request that a limit has refused. Otherwise an error tells how the caller may react, and the engine
 //! or the verb retries. Comments about the server's behaviour name the version on which it was observed (1.40.0-dev unless
 //! stated otherwise).
+//!
+//! The transport, `http` and `grpc`, imports nothing from `api` or `checks`.
 
 mod api;
+mod capabilities;
 mod checks;
 mod delete;
 #[cfg(test)]
@@ -23,7 +26,6 @@ mod write;
 
 pub(crate) use api::calls::is_name_taken;
 pub use api::calls::{Collection, Meta, TenantState, TenantStatus};
-pub(crate) use api::capabilities::{Capability, NEWEST_TESTED};
 pub use api::features::{Fitted, Loss, fit_to, version_numbers};
 pub use api::incarnation::{Incarnation, Recognise};
 pub use api::properties::PropertyRules;
@@ -34,6 +36,7 @@ pub use api::schema::{
     unindexed_vectors, with_automation, without_default_vectorizer,
 };
 pub use api::shards::{ShardState, ShardStatus, reports_refused_batches};
+pub(crate) use capabilities::{Capability, NEWEST_TESTED};
 pub(crate) use checks::mode::is_about_mode;
 pub use delete::eraser::{CollectionEraser, is_closed};
 pub use delete::ids::IdSource;

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::error::Result;
 use crate::model::Definition;
-use crate::weaviate::api::capabilities::{Capability, Release};
+use crate::weaviate::capabilities::{Capability, Release};
 
 /// What is lost if the server does not know a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,6 @@ pub(super) mod access;
 pub(super) mod aggregate;
 pub(super) mod aliases;
 pub(super) mod calls;
-pub(super) mod capabilities;
 pub(super) mod count;
 pub(super) mod features;
 pub(super) mod incarnation;

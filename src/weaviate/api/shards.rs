@@ -17,7 +17,7 @@ use crate::count::some_of;
 use crate::error::{Error, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
-use crate::weaviate::api::capabilities::Capability;
+use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::mode::{END_THE_MODE, READ_ONLY_MODES};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;

@@ -4,5 +4,6 @@
 pub(super) mod endpoint_check;
 pub(super) mod mode;
 pub(super) mod permissions;
+mod read_only;
 pub(super) mod ready;
 pub(super) mod replicas;

@@ -7,11 +7,6 @@ use serde::Deserialize;
 use crate::error::{Error, Result};
 use crate::weaviate::http::client::Client;
 
-/// True if this is the server's text for a write under `OPERATIONAL_MODE=ReadOnly` or `ScaleOut`.
-pub(in crate::weaviate) fn is_read_only_mode(said: &str) -> bool {
-    said.contains("mode is enabled temporally at the config level: write operations")
-}
-
 /// The values of `OPERATIONAL_MODE` under which a node refuses every write.
 pub(in crate::weaviate) const READ_ONLY_MODES: [&str; 2] = ["ReadOnly", "ScaleOut"];
 

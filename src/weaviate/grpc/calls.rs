@@ -7,11 +7,11 @@ use tonic::{Code, Status};
 
 use crate::error::{Error, Result};
 use crate::sync::erased;
-use crate::weaviate::checks::mode::is_read_only_mode;
 use crate::weaviate::grpc::status::{is_unauthorised, is_unrouted, limit_in};
 use crate::weaviate::grpc::{Grpc, Method, Next, Pending};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::text::is_read_only_mode;
 use crate::weaviate::wire::protobuf::Fields;
 
 /// A reply, and the call that was started after it.

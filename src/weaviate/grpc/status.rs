@@ -5,9 +5,8 @@ use tonic::{Code, Status};
 use crate::error::{Error, Kind, Reaction};
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::read_only::is_read_only;
 use crate::weaviate::http::reply::parse_retry_after;
-use crate::weaviate::http::text::clean;
+use crate::weaviate::http::text::{clean, is_read_only};
 use crate::weaviate::http::throttle::Limit;
 use crate::weaviate::http::tls::TlsProblem;
 

@@ -16,7 +16,7 @@ use reqwest::{Method, StatusCode, header};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
 use crate::sync::{Mutex, erased};
-use crate::weaviate::api::capabilities::Release;
+use crate::weaviate::capabilities::Release;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
 use crate::weaviate::http::key::RenewableKey;

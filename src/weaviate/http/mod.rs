@@ -5,7 +5,6 @@ pub(super) mod connection;
 mod errors;
 mod key;
 pub(super) mod proxy;
-pub(super) mod read_only;
 pub(in crate::weaviate) mod reply;
 pub(super) mod secret;
 pub(super) mod text;

@@ -24,3 +24,13 @@ pub(in crate::weaviate) fn innermost(error: &(dyn std::error::Error + 'static)) 
     text.split_once(" (os error")
         .map_or(text.clone(), |(words, _)| words.to_lowercase())
 }
+
+/// True if this is the server's text for a shard that accepts no writes.
+pub(in crate::weaviate) fn is_read_only(said: &str) -> bool {
+    said.contains("store is read-only") || said.contains("shard is read-only")
+}
+
+/// True if this is the server's text for a write under `OPERATIONAL_MODE=ReadOnly` or `ScaleOut`.
+pub(in crate::weaviate) fn is_read_only_mode(said: &str) -> bool {
+    said.contains("mode is enabled temporally at the config level: write operations")
+}

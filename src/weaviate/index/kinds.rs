@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::error::Result;
 use crate::model::{DataType, Definition};
-use crate::weaviate::api::capabilities::Capability;
 use crate::weaviate::api::schema::{dropped_vectors, unindexed_vectors};
+use crate::weaviate::capabilities::Capability;
 use crate::weaviate::http::client::Client;
 
 /// The default of `flatSearchCutoff`.

@@ -11,7 +11,7 @@ use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::delete::eraser::is_closed;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
-use crate::weaviate::http::read_only::is_read_only;
+use crate::weaviate::http::text::is_read_only;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::outages::Uptime;
 use crate::weaviate::index::points::Embedding;

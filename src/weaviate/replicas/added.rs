@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use crate::error::Result;
 use crate::model::{CollectionName, Definition};
-use crate::weaviate::api::capabilities::Capability;
+use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::replicas::{Members, Shard};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;

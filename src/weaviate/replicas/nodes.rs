@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::calls::Collection;
-use crate::weaviate::api::capabilities::Capability;
+use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::replicas::Shard;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::replicas::options::Consistency;

@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::model::{CollectionName, Key};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::read_only::is_read_only;
+use crate::weaviate::http::text::is_read_only;
 use crate::weaviate::replicas::object::{Poll, is_undecided};
 use crate::weaviate::replicas::options::Level;
 use crate::weaviate::replicas::state::Replicated;

@@ -1,4 +1,4 @@
-//! Import circles, imports of everything, and the order inside `commands`.
+//! Import circles, imports of everything, and the order inside `commands` and `weaviate`.
 
 use crate::floors::circles::Imports;
 use crate::floors::product;
@@ -74,6 +74,33 @@ fn there_are_no_cycles_hidden_imports_or_climbing_commands() {
     assert_eq!(circles(&files), [""; 0], "import circles");
     assert_eq!(imports_of_everything(&files), [""; 0], "imports of `*`");
     assert_eq!(climbing_commands(&files), [""; 0], "imports that go up");
+}
+
+/// The imports by which the transport of `weaviate` depends on the calls that are built on it.
+fn climbing_transport(files: &[(String, String)]) -> Vec<String> {
+    let is_in = |module: &[String], rooms: [&str; 2]| matches!(module, [top, room, ..] if top == "weaviate" && rooms.contains(&room.as_str()));
+    imports(files)
+        .pairs()
+        .filter(|(here, there)| is_in(here, ["http", "grpc"]) && is_in(there, ["api", "checks"]))
+        .map(|(here, there)| format!("{} -> {}", here.join("/"), there.join("/")))
+        .collect()
+}
+
+#[test]
+fn the_transport_imports_neither_calls_nor_checks() {
+    assert_eq!(climbing_transport(&product()), [""; 0]);
+    let climbing = [
+        ("weaviate/grpc.rs", "use super::checks::mode::Item;"),
+        (
+            "weaviate/checks/mode.rs",
+            "use crate::weaviate::grpc::Grpc;",
+        ),
+    ];
+    let climbing = climbing.map(|(path, text)| (path.to_owned(), text.to_owned()));
+    assert_eq!(
+        climbing_transport(&climbing),
+        ["weaviate/grpc -> weaviate/checks/mode"]
+    );
 }
 
 #[test]

@@ -7,14 +7,10 @@ use crate::error::{Error, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::shards::ShardStatus;
 use crate::weaviate::http::client::Client;
+use crate::weaviate::http::text::is_read_only;
 
 /// The maximum number of shards that a message names.
 const NAMED: usize = 3;
-
-/// True if this is the server's text for a shard that accepts no writes.
-pub(in crate::weaviate) fn is_read_only(said: &str) -> bool {
-    said.contains("store is read-only") || said.contains("shard is read-only")
-}
 
 impl Client {
     /// Returns the outcome of a write. If it failed because of a read-only shard, the error names the shard and what
