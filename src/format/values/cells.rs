@@ -7,7 +7,7 @@ use base64_simd::STANDARD;
 use serde::{Deserialize, Serialize};
 
 use super::json::{Line, beginning, elements_of, members_of, plain_text, quoted, vector_refusal};
-use super::numbers::{Number, may_have_thousands};
+use super::numbers::{Number, as_server_spells, may_have_thousands};
 use super::{dates, lists};
 use crate::format::parquet::Tagged;
 use crate::model::{DataType, PropertyType};
@@ -182,6 +182,9 @@ impl ValueConversion {
                 json,
                 "is not text; declare the property as a list or as `object`",
             )),
+            (DataType::Text, None) if self.origin == Origin::Property => {
+                Ok(quoted(&as_server_spells(json)))
+            }
             (DataType::Text, _) => self.text(json).map(|text| quoted(&text)),
             (DataType::Blob | DataType::BlobHash, Some(Tagged::Uuid(uuid))) => {
                 Ok(quoted(&STANDARD.encode_to_string(uuid.as_bytes())))

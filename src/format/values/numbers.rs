@@ -50,6 +50,18 @@ impl Number {
     }
 }
 
+/// A number in JSON as the server spells it over REST, so that its text does not depend on how it was read. Integers and
+/// other values stay as they are.
+pub(crate) fn as_server_spells(json: &str) -> String {
+    let float = json.parse::<f64>().ok();
+    match float.filter(|it| it.is_finite() && json.contains(['.', 'e', 'E'])) {
+        None => json.to_owned(),
+        Some(value) if value.abs() >= 1e21 => format!("{value:e}").replace('e', "e+"),
+        Some(value) if value != 0.0 && value.abs() < 1e-6 => format!("{value:e}"),
+        Some(value) => value.to_string(),
+    }
+}
+
 fn digits_of(text: &str) -> String {
     let mantissa = text.chars().take_while(|it| !matches!(it, 'e' | 'E'));
     let digits: String = mantissa.filter(char::is_ascii_digit).collect();
