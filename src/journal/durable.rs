@@ -7,6 +7,11 @@ use std::path::Path;
 use crate::disk;
 use crate::disk::SyncFile as _;
 use crate::error::{IoContext, Result};
+use crate::sync::RwLock;
+
+/// Deletions of folders share this lock, and [`write_fast`] holds it alone. A file that appears in a folder during its
+/// deletion would make the deletion fail.
+static DELETIONS: RwLock<()> = RwLock::new(());
 
 /// The four steps that replace a file. A trait, so that a test can check their order.
 trait Disk {
@@ -58,8 +63,10 @@ pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
     disk.rename(&temporary, path)
 }
 
-/// Like [`write_relaxed`], but not synced at all. After a power failure the file may be empty.
+/// Like [`write_relaxed`], but not synced at all. After a power failure the file may be empty. Another thread may
+/// delete the folder at any time; the write then fails.
 pub(super) fn write_fast(path: &Path, bytes: &[u8]) -> Result<()> {
+    let _no_deletion = DELETIONS.write();
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
     disk.fill(&temporary, bytes)?;
     disk.rename(&temporary, path)
@@ -125,6 +132,7 @@ pub(super) fn delete_folder(path: &Path) -> Result<()> {
 
 /// Like [`delete_folder`], for a caller that syncs the parent later.
 pub(super) fn delete_unsynced_folder(path: &Path) -> Result<()> {
+    let _no_new_file = DELETIONS.read();
     match fs::remove_dir_all(path) {
         Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
             Err(cause).doing(|| format!("cannot delete `{}`", path.display()))
@@ -172,6 +180,27 @@ mod tests {
                 "sync folder /j"
             ]
         );
+    }
+
+    #[test]
+    fn a_folder_is_deleted_while_another_thread_writes_the_progress_into_it() {
+        let temp = tempfile::tempdir().unwrap();
+        let folder = temp.path().join("job");
+        let fill_and_delete = || {
+            create_unsynced_folder(&folder)?;
+            for name in 0..20 {
+                fs::write(folder.join(name.to_string()), "").unwrap();
+            }
+            delete_unsynced_folder(&folder)
+        };
+        std::thread::scope(|scope| {
+            let deleter = scope.spawn(|| (0..200).try_for_each(|_| fill_and_delete()));
+            while !deleter.is_finished() {
+                let _ = write_fast(&folder.join("progress.json"), b"{}");
+                std::thread::yield_now();
+            }
+            deleter.join().unwrap().unwrap();
+        });
     }
 
     #[test]
