@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::error::{Error, Result};
 use crate::model::CollectionName;
+use crate::weaviate::api::calls::Collection;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
@@ -92,17 +93,13 @@ impl Client {
         {
             return Ok(true);
         }
-        let reply = self
-            .post("aliases", &json!({"alias": alias, "class": name.as_str()}))
-            .await?;
-        // The answer is 500 if a collection has the name.
-        let is_taken =
-            matches!(reply.status.as_u16(), 422 | 500) && reply.words().contains("already exists");
-        if is_taken {
-            return Ok(false);
+        let body = json!({"alias": alias, "class": name.as_str()});
+        let reply = self.post("aliases", &body).await;
+        match reply.and_then(|reply| self.expect_json("create an alias", &reply)) {
+            // The status is 422 if an alias has the name, and 500 if a collection has it.
+            Err(error) if error.message().contains("already exists") => Ok(false),
+            created => created.map(|()| true),
         }
-        self.expect_json("create an alias", &reply)?;
-        Ok(true)
     }
 
     /// Points an alias at a collection, in one step for applications that use it. Creates it if it is missing.
@@ -114,12 +111,18 @@ impl Client {
         if reply.status != StatusCode::NOT_FOUND {
             return self.expect_json("change an alias", &reply);
         }
-        match self.make_alias(alias, name).await? {
-            true => Ok(()),
-            // Another program has created it in this moment; the next attempt changes it.
-            false => Err(Error::transient(format!(
-                "alias `{alias}` was just created"
-            ))),
+        if self.make_alias(alias, name).await? {
+            return Ok(());
         }
+        if let Collection::Found(_) = self.collection(&CollectionName::parse(alias)?).await? {
+            let message = format!("a collection has the name of alias `{alias}` of `{name}`");
+            return Err(Error::new(self.role().refused(), message).with_hint(
+                "if an application has created it and it holds nothing that you need, delete it, and run this command again with --resume",
+            ));
+        }
+        // Another program has created the alias in this moment; the next attempt changes it.
+        Err(Error::transient(format!(
+            "alias `{alias}` was just created"
+        )))
     }
 }
