@@ -23,6 +23,7 @@ mod races;
 mod rollbacks;
 mod run;
 mod sites;
+mod surprises;
 mod writers;
 
 use std::collections::BTreeSet;

@@ -119,8 +119,8 @@ impl Member<'_> {
         Ok(changes)
     }
 
-    /// Counts the objects that differ. Waits while a replica of the source is stale, and copies once what it had not
-    /// listed.
+    /// Counts the objects that differ. Waits while a replica of the source is stale, and copies once what a cluster had
+    /// not listed.
     async fn count_changes(
         &self,
         facts: &MemberFacts,
@@ -154,8 +154,7 @@ impl Member<'_> {
         if !self.source.counts_majority() {
             check.await_repairs().await?;
         }
-        let mut may_copy =
-            self.source.checks_replicas(name) && !self.alias_leads_to_target().await?;
+        let mut may_copy = true;
         let mut copied_late = 0;
         loop {
             check.begin().await?;
@@ -163,7 +162,10 @@ impl Member<'_> {
             let ControlFlow::Break(assurance) = check.end().await? else {
                 continue;
             };
-            if changes.added + changes.lost == 0 || !std::mem::take(&mut may_copy) {
+            if changes.added + changes.lost == 0
+                || !std::mem::take(&mut may_copy)
+                || !self.may_copy_missing().await?
+            {
                 self.assurance().set(assurance)?;
                 return Ok(Changes {
                     copied_late,

@@ -40,6 +40,15 @@ impl Member<'_> {
         self.target.spread_all(Keys::of(&policy, &source)).await
     }
 
+    /// True if objects that only the source has are copied now. A cluster leaves objects out of a listing without an
+    /// error, if a replica is stale or the node of a shard restarts. Their times do not tell them from new objects,
+    /// because the clocks of nodes differ.
+    pub(super) async fn may_copy_missing(&self) -> Result<bool> {
+        let may_have_hidden = self.source.checks_replicas(&self.request.collection)
+            || self.source.may_be_cluster().await?;
+        Ok(may_have_hidden && !self.alias_leads_to_target().await?)
+    }
+
     /// Copies the objects that only the source has, and returns their number.
     pub(super) async fn copy_missing(
         &self,

@@ -76,7 +76,8 @@ impl Client {
         self.replicated.learn_counts(name, definition, counts)
     }
 
-    async fn may_be_cluster(&self) -> Result<bool> {
+    /// False if the server is known to be a single node.
+    pub(crate) async fn may_be_cluster(&self) -> Result<bool> {
         if let Some(known) = self.shared.may_be_cluster.get() {
             return Ok(*known);
         }
