@@ -10,6 +10,7 @@ use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Result};
 use crate::pipe::Buffers;
+use crate::weaviate::http::abandoned::Abandoned;
 use crate::weaviate::http::connection::{Connection, Patience};
 use crate::weaviate::http::proxy::Proxy;
 use crate::weaviate::http::throttle::Throttle;
@@ -55,6 +56,7 @@ pub(super) struct Grpc {
     buffers: Buffers,
     link: Link,
     throttle: Arc<Throttle>,
+    abandoned: Arc<Abandoned>,
     network: Network,
     /// The proxy that is used, for display.
     proxy: Option<String>,
@@ -141,6 +143,7 @@ impl Grpc {
             buffers: Buffers::default(),
             link: Link::default(),
             throttle: Arc::default(),
+            abandoned: Arc::default(),
             network,
             proxy: proxy.map(|proxy| proxy.name()),
             tunnel,
@@ -181,6 +184,7 @@ impl Grpc {
             buffers: self.buffers.clone(),
             link: self.link.clone(),
             throttle: self.throttle.clone(),
+            abandoned: self.abandoned.clone(),
         };
         Pending::start(self.network.thread(), call, message)
     }

@@ -290,6 +290,7 @@ impl Client {
 
     /// The tenants of a collection, sorted by name.
     pub async fn tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
+        self.shared.abandoned.wait().await;
         let reply = self.get(&format!("schema/{name}/tenants")).await?;
         let mut tenants: Vec<TenantState> = self.parse("list tenants", &reply)?;
         tenants.sort_by(|one, two| one.name.cmp(&two.name));
@@ -310,6 +311,10 @@ impl Client {
 
     /// Sets the status of tenants, at most 100 in each call, which is the server's limit.
     pub async fn set_tenants(&self, name: &CollectionName, tenants: &[TenantState]) -> Result<()> {
+        if tenants.iter().any(|it| it.status == TenantStatus::Hot) {
+            self.shared.abandoned.keep();
+        }
+        self.shared.abandoned.wait().await;
         for some in tenants.chunks(100) {
             let body = Bytes::from(json!(some).to_string());
             let reply = self

@@ -30,6 +30,7 @@ impl Client {
         name: &CollectionName,
         tenants: &[String],
     ) -> Result<Vec<TenantState>> {
+        self.shared.abandoned.wait().await;
         let mut states = self.told_states(name, tenants).await?;
         // A missing tenant may be deleted, or the key may not see it. REST distinguishes the two.
         let others: Vec<&String> = tenants

@@ -22,6 +22,7 @@ impl Client {
     pub(in crate::weaviate) fn new_grpc(&self, address: &str, limit: Option<u64>) -> Result<Grpc> {
         let mut grpc = Grpc::new(&self.connection, address, limit)?;
         grpc.throttle = self.shared.throttle.clone();
+        grpc.abandoned = self.shared.abandoned.clone();
         Ok(grpc)
     }
 

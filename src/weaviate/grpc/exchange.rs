@@ -13,6 +13,7 @@ use tonic::{Code, Status};
 use super::compression::{ENCODING, Link, unpack};
 use super::status::{GATEWAY_STATUS, limit_in};
 use crate::pipe::{Buffer, Buffers};
+use crate::weaviate::http::abandoned::Abandoned;
 use crate::weaviate::http::text::innermost;
 use crate::weaviate::http::throttle::Throttle;
 use crate::weaviate::http::tls::TlsProblem;
@@ -39,6 +40,7 @@ pub(super) struct Call {
     pub buffers: Buffers,
     pub link: Link,
     pub throttle: Arc<Throttle>,
+    pub abandoned: Arc<Abandoned>,
 }
 
 impl Call {

@@ -11,14 +11,15 @@ use tonic::Status;
 
 use super::exchange::Call;
 use super::network::Thread;
+use crate::weaviate::http::abandoned::Tracked;
 
 /// Creates the next request from a reply; `None` if there is none.
 pub(in crate::weaviate) type Next = Box<dyn FnOnce(&[u8]) -> Option<Bytes> + Send>;
 
-/// A call whose reply was not read yet. Dropping it ends the call.
+/// A call whose reply was not read yet. Dropping it abandons the call.
 pub(in crate::weaviate) struct Pending {
     call: Call,
-    answer: AbortOnDropHandle<Answer>,
+    answer: Tracked<AbortOnDropHandle<Answer>>,
     next: oneshot::Sender<Next>,
 }
 
@@ -41,7 +42,7 @@ impl Pending {
             }
         };
         Pending {
-            answer: network.run(calling),
+            answer: call.abandoned.track(network.run(calling)),
             call,
             next,
         }

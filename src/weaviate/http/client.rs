@@ -508,7 +508,8 @@ impl Client {
         };
         let mut transfer = Transfer::new(silence);
         let began = Instant::now();
-        let response = transfer.send(request, body.as_slice()).await;
+        let send = erased(async move { (transfer.send(request, body.as_slice()).await, transfer) });
+        let (response, transfer) = self.shared.abandoned.track(send).await;
         let response = response.map_err(|why| self.lost(why))?;
         self.is_near
             .fetch_or(began.elapsed() < FAR, Ordering::Relaxed);

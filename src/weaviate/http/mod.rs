@@ -1,5 +1,6 @@
 //! The REST connection: addresses, keys, TLS, proxies, requests, and the evaluation of replies.
 
+pub(super) mod abandoned;
 pub(super) mod client;
 pub(super) mod connection;
 mod errors;

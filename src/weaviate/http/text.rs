@@ -1,4 +1,4 @@
-//! Cleans texts of a server or a library for display.
+//! Cleans texts of a server or a library for display, and recognises those that the transport must act on.
 
 /// At most 300 characters, without control characters.
 pub(in crate::weaviate) fn clean(text: &str) -> String {

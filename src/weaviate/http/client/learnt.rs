@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use crate::weaviate::grpc::Method;
+use crate::weaviate::http::abandoned::Abandoned;
 use crate::weaviate::http::throttle::Throttle;
 
 /// What the clients of one command share about their server.
@@ -18,6 +19,7 @@ pub(crate) struct SharedFacts {
     /// Their requests to change definitions, tenants, shards or aliases.
     pub(in crate::weaviate) schema_changes: AtomicU64,
     pub(in crate::weaviate) throttle: Arc<Throttle>,
+    pub(in crate::weaviate) abandoned: Arc<Abandoned>,
     pub(in crate::weaviate) routes: Routes,
     /// True if a node has refused gRPC's check of health because of its operational mode.
     pub(in crate::weaviate) has_refused_health: AtomicBool,
