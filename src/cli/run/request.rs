@@ -115,9 +115,7 @@ impl Run {
         mut request: Request,
     ) -> Result<Done> {
         ends.check_protected(&request.work.needs())?;
-        self.screen
-            .names
-            .set_server(self.profile_flags() + &self.server_flags());
+        self.screen.names.set_server(self.typed_server());
         request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
         self.done(runner.run(&request).await)

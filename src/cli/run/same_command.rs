@@ -1,11 +1,14 @@
 //! Fills the typed command into hints that repeat it with more flags.
 
+use std::path::PathBuf;
+
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::{Command, env_file};
 use crate::cli::run::Run;
-use crate::commands::{SAME_COMMAND, SAME_SERVER, has_waiting_restore, quoted};
+use crate::cli::screen::ServerFlags;
+use crate::commands::{SAME_COMMAND, has_waiting_restore, quoted};
 use crate::error::Error;
-use crate::journal::StateDir;
+use crate::journal::{KeyFrom, Reached, StateDir};
 
 impl Run {
     /// The command gets --resume if there is a restore that it may finish.
@@ -30,13 +33,46 @@ impl Run {
 
     /// Completes the other commands in a text with the flags that reach the same server.
     pub(super) fn with_same_server(&self, text: &str) -> String {
-        let server = self.profile_flags() + &self.server_flags();
-        let keys = self.repeated_paths("decrypt_with passphrase_file");
-        let complete = |span: &str| match span.starts_with("elysiactl col restore ") {
-            true => span.replace(SAME_SERVER, &format!("{server}{keys}")),
-            false => span.replace(SAME_SERVER, &server),
+        let flags = self.typed_server();
+        Vec::from_iter(text.split('`').map(|span| flags.complete(span))).join("`")
+    }
+
+    /// The flags with which this command reaches its server.
+    pub(super) fn typed_server(&self) -> ServerFlags {
+        ServerFlags {
+            connection: self.profile_flags() + &self.server_flags(),
+            keys: self.repeated_paths("decrypt_with passphrase_file"),
+        }
+    }
+
+    /// The same for a resumed job, which reaches its server as it has recorded, whatever the environment says.
+    pub(super) fn recorded_server(&self, reached: &Reached) -> ServerFlags {
+        let shown = |path: &PathBuf| path.display().to_string();
+        let key = match &reached.key {
+            KeyFrom::TokenFile(path) => ("token-file", Some(shown(path))),
+            KeyFrom::KeyFile(path) => ("api-key-file", Some(shown(path))),
+            _ => ("api-key-file", None),
         };
-        Vec::from_iter(text.split('`').map(complete)).join("`")
+        let flags = [
+            ("profile", reached.profile.clone()),
+            (
+                "env-file",
+                self.environment.get(env_file::USED).map(str::to_owned),
+            ),
+            ("url", Some(reached.url.clone())),
+            ("grpc-url", reached.grpc_url.clone()),
+            key,
+            ("ca-cert", reached.ca_cert.as_ref().map(shown)),
+            ("client-cert", reached.client_cert.as_ref().map(shown)),
+            ("client-key", reached.client_key.as_ref().map(shown)),
+        ];
+        let flags = flags
+            .into_iter()
+            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", quoted(&value?))));
+        ServerFlags {
+            connection: flags.collect(),
+            ..self.typed_server()
+        }
     }
 }
 

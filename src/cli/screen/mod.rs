@@ -27,6 +27,7 @@ use crate::journal::StateDir;
 use crate::sync::Mutex;
 use failures::Failures;
 use names::Names;
+pub(crate) use names::ServerFlags;
 use plans::render_plans;
 pub use streams::{Settings, Streams};
 

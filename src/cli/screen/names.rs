@@ -20,8 +20,23 @@ pub struct Names {
     place: OnceLock<String>,
     /// The same for the archives.
     destination: OnceLock<String>,
-    /// The flags that reach the server of a command that is typed. A resumed job does not know them.
-    server: OnceLock<String>,
+    /// The flags that reach the server of the job.
+    server: OnceLock<ServerFlags>,
+}
+
+/// What a printed command needs in the place of [`SAME_SERVER`]. Each flag follows a space.
+pub(crate) struct ServerFlags {
+    pub connection: String,
+    /// The flags that decrypt archives. Only a restore takes them.
+    pub keys: String,
+}
+
+impl ServerFlags {
+    pub fn complete(&self, command: &str) -> String {
+        let is_restore = command.starts_with("elysiactl col restore ");
+        let keys = if is_restore { self.keys.as_str() } else { "" };
+        command.replace(SAME_SERVER, &format!("{}{keys}", self.connection))
+    }
 }
 
 /// How the printed commands begin that need the place of the jobs.
@@ -50,7 +65,7 @@ impl Names {
         }
     }
 
-    pub(crate) fn set_server(&self, flags: String) {
+    pub(crate) fn set_server(&self, flags: ServerFlags) {
         self.server.get_or_init(|| flags);
     }
 
@@ -62,10 +77,10 @@ impl Names {
             let lists = span.starts_with("elysiactl backups ls") && !span.contains(" --from ");
             let place = self.place.get().filter(|_| is_about_jobs && !has_place);
             let flag = place.or(self.destination.get().filter(|_| lists));
-            let span = span.replace(
-                SAME_SERVER,
-                self.server.get().map_or(SAME_SERVER, String::as_str),
-            );
+            let span = self
+                .server
+                .get()
+                .map_or_else(|| span.to_owned(), |it| it.complete(span));
             span + flag.map_or("", String::as_str)
         };
         let spans = text.contains("`elysiactl ").then(|| text.split('`'))?;

@@ -88,6 +88,15 @@ impl SafetyBackup {
         Ok(())
     }
 
+    /// The tenants that the archive holds, if it has left others out. A restore that does not select them reports the
+    /// others as missing.
+    pub fn tenants_to_select(&self) -> Option<Vec<&str>> {
+        let skipped = self.archive.skipped_tenants();
+        let names = self.archive.tenants().iter().map(|it| &it.name);
+        let held = names.filter(|it| !skipped.contains(it)).map(String::as_str);
+        (!skipped.is_empty()).then(|| held.collect())
+    }
+
     pub fn announce(&self, session: &Session) {
         let note = format!("backed up and verified: {}", self.path);
         session.reporter.event(&Event::Note(&note));

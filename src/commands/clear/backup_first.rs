@@ -40,17 +40,34 @@ pub(super) async fn save(
             .await?;
     }
     saved.announce(session);
-    // The latest archive of the collection is another one, if this one holds only what is deleted.
-    session.reporter.event(&Event::Note(&format!(
-        "to undo the clear, run `elysiactl col restore {} --merge --on-conflict newer --verify{SAME_SERVER}`",
-        quoted(&saved.path)
-    )));
+    if let Some(command) = undo_command(&saved.path, saved.tenants_to_select().as_deref()) {
+        let note = format!("to undo the clear, run `{command}`");
+        session.reporter.event(&Event::Note(&note));
+    }
     Ok(ArchivedCopy {
         path: saved.path,
         last_update: saved.last_update,
         activates: request.inactive == ClearInactive::Activate,
         live: plan.live.clone(),
     })
+}
+
+/// The command that restores these tenants of the archive, or all of it; `None` if there is nothing to restore. It names
+/// the archive, because the latest archive of the collection is another one if this one holds only what is deleted.
+fn undo_command(archive: &str, tenants: Option<&[&str]>) -> Option<String> {
+    if tenants.is_some_and(<[_]>::is_empty) {
+        return None;
+    }
+    // The name of a tenant may begin with a hyphen.
+    let flags = tenants
+        .into_iter()
+        .flatten()
+        .map(|it| format!(" --tenant={}", quoted(it)));
+    Some(format!(
+        "elysiactl col restore {}{} --merge --on-conflict newer --verify{SAME_SERVER}",
+        quoted(archive),
+        String::from_iter(flags)
+    ))
 }
 
 /// Allows writes again if the backup has blocked them and the clear cannot start because of `error`.
