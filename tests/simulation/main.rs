@@ -7,6 +7,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::print_stdout, reason = "the figures are the result")]
 
+mod activations;
 mod application;
 mod archives;
 mod campaign;

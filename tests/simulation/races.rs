@@ -145,7 +145,7 @@ fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_clear_of_an_empty_collection_with_tenants_continues_with_the_flag_that_it_asks_for() {
+fn a_clear_of_an_empty_collection_with_tenants_continues() {
     for (method, is_by_id) in [
         ("by-id", false),
         ("by-id", true),
@@ -159,8 +159,7 @@ fn a_clear_of_an_empty_collection_with_tenants_continues_with_the_flag_that_it_a
         world.run_killed(&typed, 1, ACTIVATION, Moment::After);
         let by_id = format!("jobs resume {}", world.unfinished().unwrap());
         let resume = if is_by_id { by_id } else { typed };
-        assert!(world.run(&resume).with(8).stderr.contains("pass --moved"));
-        world.run(&format!("{resume} --moved")).with(0);
+        world.run(&resume).with(0);
         assert_eq!(world.store().tenants(NAME)["b"], Activity::Cold);
         assert_eq!(world.unfinished(), None);
     }

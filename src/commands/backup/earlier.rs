@@ -8,8 +8,8 @@ use crate::commands::backup::tenants::Roster;
 use crate::commands::backup::{BackupOperation, lease, repeat};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_at_home, is_vouched_for,
-    may_continue, record_move,
+    self, Age, Continue, Doubt, Marks, Same, ask, ask_activating, is_vouched_at_home,
+    is_vouched_for, may_continue, record_move,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::must_end;
@@ -75,7 +75,13 @@ impl BackupOperation<'_> {
         let is_known = same.is_yes() || is_vouched_at_home(session, &earlier.state, client, &same);
         let starts_anew = !earlier.continues() || is_published(&earlier.state);
         if self.is_confirmed_step && starts_anew && !is_known {
-            return Err(earlier.needs_confirmation());
+            let may_activate = request.inactive == Inactive::Activate;
+            let look = || Box::pin(identity::age(client, name, &earlier.folder, may_activate));
+            let has_no_marks = matches!(same, Same::Unknown(Doubt::NoMarks(_)));
+            if !has_no_marks || policy.run("check the collection", look).await? != Age::OlderThanJob
+            {
+                return Err(earlier.needs_confirmation());
+            }
         }
         Ok(())
     }
@@ -153,7 +159,9 @@ impl BackupOperation<'_> {
             let why = "the job belongs to another server";
             return Err(obligations::cannot_undo(state, folder, why));
         }
-        if same.is_yes() || is_vouched_for(session, state, client, same) {
+        if is_vouched_for(session, state, client, same)
+            || obligations::may_undo(session, (folder, state), (client, name), same).await?
+        {
             obligations::settle(session, folder, client, name).await?;
             return record_move(session, folder, state, client, name, same).await;
         }

@@ -1,7 +1,8 @@
 //! Identifies the collection of an unfinished clear.
 
+use crate::commands::clear::recreate::may_have_deleted;
 use crate::commands::clear::{ClearInactive, ClearOptions};
-use crate::commands::live::identity::{Marks, Same, ask, ask_activating};
+use crate::commands::live::identity::{Age, Doubt, Marks, Proof, Same, age, ask, ask_activating};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};
@@ -17,8 +18,20 @@ pub(super) async fn ask_for(
 ) -> Result<Same> {
     let (policy, name) = (session.context().policy, &request.collection);
     let marks = Marks::read(folder, state, name)?;
-    match request.inactive == ClearInactive::Activate && !session.is_dry_run {
-        true => ask_activating(&policy, client, name, &marks, folder).await,
-        false => ask(&policy, client, name, &marks).await,
+    let may_activate = request.inactive == ClearInactive::Activate && !session.is_dry_run;
+    let same = if may_activate {
+        ask_activating(&policy, client, name, &marks, folder).await?
+    } else {
+        ask(&policy, client, name, &marks).await?
+    };
+    if !matches!(same, Same::Unknown(Doubt::NoMarks(_))) || may_have_deleted(folder)? {
+        return Ok(same);
+    }
+    let deletes_unseen = request.delete_schema || request.inactive == ClearInactive::Delete;
+    let look = || Box::pin(age(client, name, folder, may_activate));
+    match policy.run("check the collection", look).await? {
+        Age::OlderThanJob => Ok(Same::Yes(Proof::Age)),
+        Age::Empty if !deletes_unseen => Ok(Same::Yes(Proof::Age)),
+        Age::Empty | Age::Unknown => Ok(same),
     }
 }

@@ -62,10 +62,10 @@ pub(super) async fn deactivate_counted(
     }
     let marks = Marks::read(folder, state, name)?;
     let same = ask(&session.context().policy, client, name, &marks).await?;
-    match same.is_yes() || is_vouched_at_home(session, state, client, &same) {
-        true => obligations::settle(session, folder, client, name).await,
-        false => Ok(()),
+    if obligations::may_undo(session, (folder, state), (client, name), &same).await? {
+        obligations::settle(session, folder, client, name).await?;
     }
+    Ok(())
 }
 
 /// The plan after an unfinished job was undone. A collection that was just re-created needs no comparison; any other
@@ -76,10 +76,15 @@ pub(super) async fn plan_again(
     shown: &ClearPlan,
 ) -> Result<ClearPlan> {
     let now = plan_clear(session, &shown.client, request, None).await?;
-    if !shown.found.is_there || now.is_within(shown, request) {
+    if !shown.found.is_there {
         return Ok(now);
     }
     let name = &request.collection;
+    // The witnesses may all be in tenants that the unfinished job had activated.
+    let same = ask(&session.context().policy, &shown.client, name, &shown.marks).await?;
+    if (same.is_yes() || same.is_untested()) && now.is_within(shown, request) {
+        return Ok(now);
+    }
     let message = format!("collection `{name}` changed since the plan was shown");
     Err(Error::new(Kind::Difference, message)
         .with_kept("nothing was deleted")
@@ -157,10 +162,7 @@ pub(super) async fn recognise(
         }
         // It has deleted nothing, and nothing identifies its collection. The user has confirmed a new plan.
         Continue::PlanAgain if folder.obligations()?.is_empty() => Ok(Fate::Replaced(None)),
-        Continue::PlanAgain => {
-            let why = "it cannot be identified as the same collection";
-            Err(obligations::cannot_undo(state, folder, why))
-        }
+        Continue::PlanAgain => Ok(Fate::Restarts),
     }
 }
 

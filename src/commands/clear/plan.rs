@@ -77,19 +77,8 @@ impl ClearPlan {
         self.selected.count.unwrap_or_else(|| total(&self.counts))
     }
 
-    /// True if there is nothing here that `shown` did not show: the same collection, the same tenants, no more objects.
+    /// True if there is nothing here that `shown` did not show: the same tenants, and no more objects.
     pub(super) fn is_within(&self, shown: &ClearPlan, request: &ClearOptions) -> bool {
-        let is_same = match shown.marks.need_witnesses() {
-            false => self.incarnation == shown.incarnation,
-            true => {
-                shown.marks.witnesses.is_empty()
-                    || self
-                        .marks
-                        .witnesses
-                        .iter()
-                        .any(|it| shown.marks.witnesses.contains(it))
-            }
-        };
         let is_more = self.objects() > shown.objects();
         // A tenant that an unfinished job has activated is inactive again after the job was undone.
         let is_as_shown = |(now, shown): (&TenantState, &TenantState)| {
@@ -97,7 +86,7 @@ impl ClearPlan {
         };
         let has_same_tenants = self.tenants.len() == shown.tenants.len()
             && self.tenants.iter().zip(&shown.tenants).all(is_as_shown);
-        is_same && has_same_tenants && (!is_more || self.allows_new(request))
+        has_same_tenants && (!is_more || self.allows_new(request))
     }
 }
 

@@ -78,7 +78,9 @@ impl CopyOperation<'_> {
                 Continue::PlanAgain => {}
             }
         }
-        if same.is_yes() || is_vouched_for(session, &at_source, client, &same) {
+        if is_vouched_for(session, &at_source, client, &same)
+            || obligations::may_undo(session, (folder, &at_source), (client, name), &same).await?
+        {
             return obligations::settle(session, folder, client, name).await;
         }
         match (

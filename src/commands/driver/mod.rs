@@ -15,7 +15,7 @@ use crate::commands::live::tenants::record;
 use crate::commands::request::{Request, Work};
 use crate::commands::session::cancel::forget;
 use crate::commands::session::notes::{
-    JOURNAL_LOST, REPLACED_JOB, REPLACES, RESUMED, RUN, SKIPS_INDEX_WAIT,
+    JOURNAL_LOST, OWN_TIME, REPLACED_JOB, REPLACES, RESUMED, RUN, SKIPS_INDEX_WAIT,
 };
 use crate::commands::session::question::{Confirm, Question, Risk};
 use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
@@ -463,6 +463,7 @@ impl NewJob<'_> {
         };
         let note = |state: &mut State| {
             state.reached.clone_from(&session.reached);
+            OWN_TIME.set(state, &jiff::Timestamp::now().as_millisecond());
             self.driver.note_run(state);
             if let Some(partition) = &self.driver.request.partition {
                 RUN_ID.set(state, &partition.run_id);

@@ -10,6 +10,8 @@ use crate::journal::{Flag, Note, State};
 
 /// The start of the job by the server's clock, in Unix milliseconds.
 pub(in crate::commands) const SERVER_TIME: Note<i64> = Note::named("server time");
+/// The start of the job by our clock, in Unix milliseconds. The state itself has only the second.
+pub(in crate::commands) const OWN_TIME: Note<i64> = Note::named("own time");
 /// How often the job was resumed.
 pub(in crate::commands) const RESUMED: Note<u32> = Note::named("resumed");
 /// The job has taken the place of an unfinished one, whose writes may not be indexed.

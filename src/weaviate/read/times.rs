@@ -40,6 +40,28 @@ impl Client {
         }
     }
 
+    /// True if one of the first objects of an active tenant was created before this time of our own clock, in Unix
+    /// milliseconds; `None` if the tenant is empty.
+    pub(crate) async fn has_object_from_before(
+        &self,
+        collection: &CollectionName,
+        tenant: &Tenant,
+        time: i64,
+    ) -> Result<Option<bool>> {
+        let request = PageRequest {
+            collection,
+            tenant,
+            after: None,
+            limit: 16,
+        };
+        let page = self.list_page(&request, false).await?;
+        let created = (0..page.len()).map(|at| page.times(at).created);
+        match created.min() {
+            Some(oldest) => Ok(Some(oldest != 0 && !self.is_later(oldest, time).await?)),
+            None => Ok(None),
+        }
+    }
+
     /// The last update time that is not after `until`.
     async fn newest_update(
         &self,

@@ -3,9 +3,10 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
+use crate::commands::clear::ClearInactive;
 use crate::commands::clear::compression::creatable;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, owes_a_collection};
-use crate::commands::live::identity::{Doubt, Same, look_at};
+use crate::commands::live::identity::{Age, Doubt, Same, age, look_at};
 use crate::commands::live::obligations::definition::{Kept, active};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
@@ -62,6 +63,9 @@ impl Recreation {
                 {
                     return Ok(Owner::Old);
                 }
+                same if same.is_untested() && self.is_older_than_job().await? => {
+                    return Ok(Owner::Old);
+                }
                 // A collection that an earlier run re-created looks the same if it is empty.
                 Same::Unknown(doubt) if self.has_inactive_tenants(found).await? => {
                     return Ok(Owner::Unknown(doubt));
@@ -86,6 +90,15 @@ impl Recreation {
                 }
             };
         Ok(if is_ours { Owner::Ours } else { Owner::Others })
+    }
+
+    async fn is_older_than_job(&self) -> Result<bool> {
+        let settings = self.folder.state()?.spec.identity.settings;
+        let may_activate = ClearInactive::Activate
+            .setting()
+            .is_some_and(|it| settings.contains(&it));
+        let found = Box::pin(age(&self.client, &self.name, &self.folder, may_activate));
+        Ok(found.await? == Age::OlderThanJob)
     }
 
     /// True if no earlier run can have deleted the collection: this run planned it.

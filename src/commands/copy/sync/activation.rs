@@ -63,8 +63,8 @@ impl Standby<'_> {
         window.tenants.iter().filter(is_wanted).cloned().collect()
     }
 
-    /// Activates tenants at both ends. Call [`Standby::deactivate`] afterwards, also after an error. If the run is killed, the
-    /// job deactivates those of the source, and the next sync those of the standby.
+    /// Activates tenants at both ends. Call [`Standby::deactivate`] afterwards, also after an error. The job records them, so
+    /// that `jobs cancel` deactivates them after a kill.
     pub async fn activate(
         &self,
         source: &[Tenant],
@@ -79,7 +79,9 @@ impl Standby<'_> {
         TenantScope::new(&policy, folder, self.source, name)
             .enter(&done.source)
             .await?;
-        self.set_status(&done.standby, TenantStatus::Hot).await
+        TenantScope::new(&policy, folder, self.target, &self.request.name)
+            .enter(&done.standby)
+            .await
     }
 
     pub async fn deactivate(&self, done: Activated) -> Result<()> {
@@ -88,7 +90,11 @@ impl Standby<'_> {
             TenantScope::new(&policy, folder, self.source, name)
                 .leave(&done.source)
                 .await?;
+            TenantScope::new(&policy, folder, self.target, &self.request.name)
+                .leave(&done.standby)
+                .await?;
         }
+        // The standby has the states of the source, whoever has activated its tenants or written to them.
         self.set_status(&done.standby, TenantStatus::Cold).await
     }
 

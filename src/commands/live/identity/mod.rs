@@ -4,13 +4,14 @@
 //! There are three answers:
 //!
 //! - *Yes* needs proof: equal shard names, which are random at each creation, or a witness. A witness is an object that
-//!   this job read or wrote and that still has the same creation time.
+//!   this job read or wrote and that still has the same creation time. A job without witnesses can ask for an [`age`].
 //! - *No* needs proof, too: other shard names, no such collection, or another definition than the job left.
 //! - Everything else is *Unknown*, which is never treated as yes.
 //!
 //! The address is checked separately: a server restored from a physical backup has the same shards, ids and times.
 
 mod activation;
+mod age;
 mod guard;
 mod marks;
 mod place;
@@ -30,6 +31,7 @@ use crate::model::{CollectionName, Definition};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
 pub(crate) use activation::ask_activating;
+pub(crate) use age::{Age, age, age_of};
 pub(crate) use guard::Guard;
 pub(crate) use marks::{LastDeletion, Left, Marks, Witness};
 pub(crate) use place::{are_different_clusters, check_address};
@@ -86,12 +88,19 @@ pub(crate) enum Proof {
     Witness,
     /// All witnesses are deleted, as the job recorded before; definition and tenants are unchanged since then.
     Emptied,
+    /// The job has no witnesses, and an object is older than the job; or a clear finds nothing that it could delete.
+    Age,
 }
 
 impl Same {
     /// True if the identity is proven.
     pub fn is_yes(&self) -> bool {
         matches!(self, Same::Yes(_))
+    }
+
+    /// True if no object could be compared: the job has recorded none, or only some in inactive tenants.
+    pub fn is_untested(&self) -> bool {
+        matches!(self, Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)))
     }
 }
 

@@ -10,9 +10,10 @@ pub(crate) mod drain;
 use std::collections::BTreeSet;
 
 use crate::commands::live::identity::{
-    Doubt, Guard, Marks, Same, as_source, ask, is_home, is_vouched_at_home,
+    Age, Guard, Marks, Same, age_of, as_source, ask, is_home, is_vouched_at_home,
 };
-use crate::commands::live::tenants::owed::deactivate_unused;
+use crate::commands::live::tenants::owed::{activated, deactivate_unused};
+use crate::commands::live::tenants::presence::with_status;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -20,7 +21,7 @@ use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
-use crate::weaviate::{Client, Collection, Role, with_automation};
+use crate::weaviate::{Client, Collection, Role, TenantStatus, with_automation};
 
 /// The obligations of a job at the server of `client`. Only a copy has two servers: it activates tenants of its source and
 /// blocks writes to it, and everything else concerns its target.
@@ -156,7 +157,7 @@ pub(crate) async fn settle_if_same(
     match same.await? {
         Same::Yes(_) => {}
         // This run has just changed the collection, which has no objects to identify it by.
-        Same::Unknown(Doubt::NoMarks(_) | Doubt::Inactive(_)) => {}
+        same if same.is_untested() => {}
         same => {
             let state = state_at(&folder.state()?, client)?;
             return settle_by(session, (folder, &state), (client, name), &same).await;
@@ -197,20 +198,54 @@ pub(crate) async fn settle_after<T>(
     }
 }
 
-/// Undoes the temporary changes if `same` or the user says that this is the collection in which they were made. If the
-/// user says that the collection no longer exists, discharges them without any change.
+/// True if a later run may undo the temporary changes in this collection: `same` or the user says that they were made in
+/// it. A job must activate a tenant before it can record an object of it. So activations are also undone if nothing
+/// could be compared, unless the tenants hold only new objects, as those of a re-created collection do.
+pub(crate) async fn may_undo(
+    session: &Session,
+    (folder, state): (&JobFolder, &State),
+    (client, name): (&Client, &CollectionName),
+    same: &Same,
+) -> Result<bool> {
+    if same.is_yes() || is_vouched_at_home(session, state, client, same) {
+        return Ok(true);
+    }
+    let is_other_change =
+        |owed: &Obligation| is_change(owed) && !matches!(owed, Obligation::WokenTenants { .. });
+    let has_other_changes = owed_in(folder, client, name)?.iter().any(is_other_change);
+    if !same.is_untested() || !is_home(state, client) || has_other_changes {
+        return Ok(false);
+    }
+    let tenants = activated(folder, client, name)?;
+    // New objects may be those of the job itself.
+    let writes = client.role() == Role::Target && state.spec.identity.kind != JobKind::Clear;
+    if writes || tenants.is_empty() {
+        return Ok(true);
+    }
+    let look = || async {
+        let active = with_status(client, name, &tenants, TenantStatus::Hot).await?;
+        Box::pin(age_of(client, name, &active, state)).await
+    };
+    Ok(session
+        .first_contact()
+        .run("check the collection", look)
+        .await?
+        != Age::Unknown)
+}
+
+/// Undoes the temporary changes if [`may_undo`] allows it. If the user says that the collection no longer exists,
+/// discharges them without any change.
 pub(crate) async fn settle_by(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     (client, name): (&Client, &CollectionName),
     same: &Same,
 ) -> Result<()> {
+    if may_undo(session, (folder, state), (client, name), same).await? {
+        return settle(session, folder, client, name).await;
+    }
     let is_home = is_home(state, client);
     match same {
-        Same::Yes(_) => settle(session, folder, client, name).await,
-        same if is_vouched_at_home(session, state, client, same) => {
-            settle(session, folder, client, name).await
-        }
         Same::No(why) if session.is_moved && is_home => {
             session.warn(&format!(
                 "{why}: temporary changes are not undone, because of --moved"

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::live::identity::{Marks, ask};
+use crate::commands::live::obligations::may_undo;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::record::TenantRecord;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -18,7 +19,7 @@ pub(crate) fn is_due(folder: &JobFolder, state: &State) -> Result<bool> {
     Ok(!changed_targets(folder, state)?.is_empty())
 }
 
-/// For a job that ends. Changes only the collections that are proven to be its targets.
+/// For a job that ends. Changes only the collections in which it [may undo](may_undo) its changes.
 pub(crate) async fn in_targets(
     session: &Session,
     client: &Client,
@@ -28,7 +29,8 @@ pub(crate) async fn in_targets(
     let policy = session.first_contact();
     for name in changed_targets(folder, state)? {
         let marks = Marks::read(folder, state, &name)?;
-        if !ask(&policy, client, &name, &marks).await?.is_yes() {
+        let same = ask(&policy, client, &name, &marks).await?;
+        if !may_undo(session, (folder, state), (client, &name), &same).await? {
             continue;
         }
         let end_pause = || Box::pin(paused::end(folder, client, &name));

@@ -1,0 +1,86 @@
+//! Identifies a collection of which the job has recorded no object, because its tenants were inactive or empty.
+//!
+//! The server sets the creation time of each object. So a collection that holds an object from before the start of the
+//! job has not been re-created since. That says nothing about another server, so it counts only at the job's address.
+
+use super::is_home;
+use crate::commands::live::lookup::matching;
+use crate::commands::live::tenants::{WINDOW, owed};
+use crate::commands::session::notes::OWN_TIME;
+use crate::error::Result;
+use crate::journal::{JobFolder, State};
+use crate::model::{CollectionName, Tenant};
+use crate::weaviate::{Client, Collection, TenantStatus};
+
+/// What the objects of some tenants show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Age {
+    /// The tenants that the job may read have no objects.
+    Empty,
+    /// No object is known to be older than the job.
+    Unknown,
+    /// The collection is the one that was there at the start of the job.
+    OlderThanJob,
+}
+
+/// Looks for an object that is older than the job, without retries. With `may_activate`, it also looks in the inactive
+/// tenants that the job has selected, a few at a time, until it has found objects.
+pub(crate) async fn age(
+    client: &Client,
+    name: &CollectionName,
+    folder: &JobFolder,
+    may_activate: bool,
+) -> Result<Age> {
+    let state = folder.state()?;
+    match client.collection(name).await? {
+        Collection::Found(found) if is_home(&state, client) && found.has_tenants()? => {}
+        _ => return Ok(Age::Unknown),
+    }
+    let tenants = client.tenants(name).await?;
+    let with = |status| {
+        let some = tenants.iter().filter(|it| it.status == status);
+        Vec::from_iter(some.map(|it| it.name.clone()))
+    };
+    let of_active = age_of(client, name, &with(TenantStatus::Hot), &state).await?;
+    if of_active == Age::OlderThanJob || !may_activate {
+        return Ok(of_active);
+    }
+    let (mut inactive, patterns) = (with(TenantStatus::Cold), &state.spec.identity.tenants);
+    if !patterns.is_empty() {
+        let names = tenants.iter().map(|it| it.name.as_str());
+        let selected = matching(patterns, names, name.as_str())?;
+        inactive.retain(|it| selected.contains(it));
+    }
+    for some in inactive.chunks(WINDOW) {
+        owed::activate(folder, client, name, some).await?;
+        let found = age_of(client, name, some, &state).await;
+        owed::deactivate_own(folder, client, name, some).await?;
+        if !matches!(found, Ok(Age::Empty)) {
+            return found;
+        }
+    }
+    Ok(of_active)
+}
+
+/// What these active tenants show.
+pub(crate) async fn age_of(
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+    job: &State,
+) -> Result<Age> {
+    // Earlier releases have recorded only the second, rounded down.
+    let start = OWN_TIME
+        .of(job)?
+        .unwrap_or(job.started_at()?.as_millisecond());
+    let mut found = Age::Empty;
+    for tenant in tenants {
+        let tenant = Tenant::named(tenant);
+        match client.has_object_from_before(name, &tenant, start).await? {
+            Some(true) => return Ok(Age::OlderThanJob),
+            Some(false) => found = Age::Unknown,
+            None => {}
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,173 @@
+//! Jobs that are stopped while they have activated a tenant, and the undo that a clear prints.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use elysiactl::sandbox::Activity::{self, Cold, Hot};
+use elysiactl::sandbox::{Settings, Store, sample_definition};
+use rustix::process::Signal;
+use serde_json::json;
+use support::program::{Ended, Moment, World, start};
+use support::sample;
+
+const NAME: &str = "Article";
+const CHANGE_OF_STATE: (&str, &str) = ("PUT", "/v1/schema/Article/tenants");
+const CLEAR_OF_B: &str = "col clear Article --tenant b --activate-tenants --force";
+
+/// Creates the tenants `a` and `b` in these states, with three objects each.
+fn create(store: &Store, states: [Activity; 2]) {
+    let mut definition = sample_definition(NAME);
+    definition["multiTenancyConfig"] = json!({"enabled": true, "autoTenantActivation": true});
+    store.create(&definition).unwrap();
+    store.add_tenant(NAME, "a", states[0]);
+    store.add_tenant(NAME, "b", states[1]);
+    store.fill(NAME, 6, 2, 1);
+}
+
+fn world_with(states: [Activity; 2]) -> World {
+    let world = World::new(Settings::default());
+    create(world.store(), states);
+    world
+}
+
+fn states(world: &World, name: &str) -> Vec<Activity> {
+    world.store().tenants(name).into_values().collect()
+}
+
+/// Runs `jobs resume` or `jobs cancel` for the unfinished job.
+fn jobs(world: &World, verb: &str) -> Ended {
+    world.run(&format!("jobs {verb} {}", world.unfinished().unwrap()))
+}
+
+fn printed_undo(ended: &Ended) -> String {
+    let (_, rest) = ended
+        .stderr
+        .split_once("to undo the clear, run `elysiactl ")
+        .unwrap();
+    format!("{} --force", rest.split('`').next().unwrap())
+}
+
+#[test]
+fn a_clear_that_is_killed_at_its_first_activation_is_resumed_or_cancelled() {
+    for (verb, left) in [("resume", 3), ("cancel", 6)] {
+        for moment in [Moment::Before, Moment::After] {
+            let world = world_with([Cold, Cold]);
+            world.run_killed(CLEAR_OF_B, 1, CHANGE_OF_STATE, moment);
+            jobs(&world, verb).with(0);
+            assert_eq!(world.store().count(NAME), left);
+            assert_eq!(states(&world, NAME), [Cold, Cold]);
+        }
+    }
+}
+
+#[test]
+fn a_clear_that_has_seen_no_object_leaves_a_recreated_collection_alone() {
+    for clear in [CLEAR_OF_B, "col clear Article --activate-tenants --force"] {
+        let world = world_with([Cold, Cold]);
+        world.run_killed(clear, 1, CHANGE_OF_STATE, Moment::After);
+        support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
+        create(world.store(), [Hot, Hot]);
+        jobs(&world, "resume").with(8);
+        jobs(&world, "cancel").with(8);
+        assert_eq!(world.store().count(NAME), 6);
+        assert_eq!(states(&world, NAME), [Hot, Hot]);
+    }
+}
+
+#[test]
+fn a_resumed_clear_does_not_take_the_activations_of_its_backup_for_a_change() {
+    let clear = "col clear Article --backup-to saved --activate-tenants --force --resume";
+    for (number, is_by_id) in (1..=sample::size(1, 12)).flat_map(|it| [(it, false), (it, true)]) {
+        let world = world_with([Cold, Cold]);
+        let killed = world.run_killed(clear, number, CHANGE_OF_STATE, Moment::After);
+        assert_eq!(killed.code, None);
+        if is_by_id {
+            jobs(&world, "resume")
+        } else {
+            world.run(clear)
+        }
+        .with(0);
+        assert_eq!(world.store().count(NAME), 0);
+        assert_eq!(states(&world, NAME), [Cold, Cold]);
+    }
+}
+
+#[test]
+fn a_later_sync_that_is_killed_among_inactive_tenants_is_resumed_or_cancelled() {
+    let sync = "col copy Article Standby --sync --activate-tenants";
+    for verb in ["resume", "cancel"] {
+        let world = world_with([Cold, Cold]);
+        world.run(sync).with(0);
+        world.store().fill(NAME, 2, 2, 2);
+        world.run_killed(sync, 1, ("POST", "/v1/batch/objects"), Moment::Before);
+        assert_eq!(
+            [NAME, "Standby"].map(|it| states(&world, it)),
+            [[Hot, Hot]; 2]
+        );
+        jobs(&world, verb).with(0);
+        assert_eq!(
+            [NAME, "Standby"].map(|it| states(&world, it)),
+            [[Cold, Cold]; 2]
+        );
+        assert_eq!(
+            world.store().count("Standby"),
+            if verb == "resume" { 8 } else { 6 }
+        );
+    }
+}
+
+#[test]
+fn a_slow_request_activates_no_tenant_after_an_interrupted_job_has_ended() {
+    const LATENCY: Duration = Duration::from_millis(400);
+    let read = ("GET", "/v1/objects?");
+    for ((method, path), transport) in [(CHANGE_OF_STATE, "auto"), (read, "auto"), (read, "rest")] {
+        let world = world_with([Hot, Cold]);
+        let (arrive, arrived) = std::sync::mpsc::channel();
+        let (store, has_struck) = (world.store().clone(), AtomicBool::new(false));
+        // The sandbox would drop a request that a fault has stalled, as soon as its client leaves.
+        world.sandbox.on_request(move |request| {
+            let is_about_b = method == "PUT" || store.tenants(NAME)["b"] == Hot;
+            if request.status.is_none()
+                && request.matches(method, path)
+                && is_about_b
+                && !has_struck.swap(true, Ordering::SeqCst)
+            {
+                arrive.send(()).unwrap();
+                tokio::task::block_in_place(|| std::thread::sleep(LATENCY));
+            }
+        });
+        let backup = world.start(&format!(
+            "col backup Article -o b --activate-tenants --transport {transport}"
+        ));
+        arrived.recv_timeout(Duration::from_secs(600)).unwrap();
+        backup.signal(Signal::INT);
+        backup.wait().with(4);
+        world.wait_until_idle();
+        assert_eq!(states(&world, NAME), [Hot, Cold], "{path} over {transport}");
+    }
+}
+
+#[test]
+fn the_undo_of_a_clear_does_not_miss_the_tenants_that_the_clear_has_skipped() {
+    let world = world_with([Hot, Cold]);
+    let objects = world.store().dump(NAME);
+    let cleared = world
+        .run("col clear Article --backup-to saved --skip-inactive --force")
+        .with(0);
+    world.run(&printed_undo(&cleared)).with(0);
+    assert_eq!(world.store().dump(NAME), objects);
+    assert_eq!(states(&world, NAME), [Hot, Cold]);
+}
+
+#[test]
+fn the_undo_of_a_resumed_clear_reaches_the_server_of_the_job() {
+    let (world, other) = (World::with(6), World::new(Settings::default()));
+    let objects = world.store().dump(NAME);
+    let clear = "col clear Article --backup-to saved --force --batch-size 1";
+    world.run_killed(clear, 5, ("GET", "/v1/objects?"), Moment::Before);
+    let mut undo = world.command(&printed_undo(&jobs(&world, "resume").with(0)));
+    undo.env("WEAVIATE_URL", other.sandbox.url())
+        .env("WEAVIATE_GRPC_URL", other.sandbox.grpc_url());
+    start(undo).wait().with(0);
+    assert_eq!(world.store().dump(NAME), objects);
+}
