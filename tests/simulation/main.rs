@@ -25,6 +25,7 @@ mod rollbacks;
 mod run;
 mod sites;
 mod surprises;
+mod tasks;
 mod writers;
 
 use std::collections::BTreeSet;
