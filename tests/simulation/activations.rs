@@ -1,6 +1,6 @@
 //! Jobs that are stopped while they have activated a tenant, and the undo that a clear prints.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use elysiactl::sandbox::Activity::{self, Cold, Hot};
@@ -123,13 +123,16 @@ fn a_slow_request_activates_no_tenant_after_an_interrupted_job_has_ended() {
     for ((method, path), transport) in [(CHANGE_OF_STATE, "auto"), (read, "auto"), (read, "rest")] {
         let world = world_with([Hot, Cold]);
         let (arrive, arrived) = std::sync::mpsc::channel();
-        let (store, has_struck) = (world.store().clone(), AtomicBool::new(false));
+        let (changes, has_struck) = (AtomicU32::new(0), AtomicBool::new(false));
         // The sandbox would drop a request that a fault has stalled, as soon as its client leaves.
         world.sandbox.on_request(move |request| {
-            let is_about_b = method == "PUT" || store.tenants(NAME)["b"] == Hot;
-            if request.status.is_none()
+            if request.status.is_some() {
+                return;
+            }
+            // The job looks at the tenant once before the reader activates it with the third change.
+            changes.fetch_add((request.method == "PUT").into(), Ordering::SeqCst);
+            if changes.load(Ordering::SeqCst) == 3
                 && request.matches(method, path)
-                && is_about_b
                 && !has_struck.swap(true, Ordering::SeqCst)
             {
                 arrive.send(()).unwrap();
