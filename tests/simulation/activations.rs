@@ -174,3 +174,11 @@ fn the_undo_of_a_resumed_clear_reaches_the_server_of_the_job() {
     start(undo).wait().with(0);
     assert_eq!(world.store().dump(NAME), objects);
 }
+
+#[test]
+fn a_clear_that_skips_all_tenants_has_nothing_to_save_or_to_undo() {
+    let world = world_with([Cold, Cold]);
+    let cleared = world.run("col clear Article --backup-to saved --skip-inactive --force");
+    assert!(!cleared.with(0).stderr.contains("to undo"));
+    assert_eq!(world.store().count(NAME), 6);
+}

@@ -164,6 +164,14 @@ impl Backup<'_> {
             source,
         )
         .await?;
+        // An empty archive of a collection with skipped tenants protects nothing, which a scheduled backup must say. But a
+        // clear skips the same tenants, and deletes only what the archive holds.
+        if self.is_before_clear
+            && archive.object_count() == 0
+            && !archive.skipped_tenants().is_empty()
+        {
+            found.left_out.clear();
+        }
         let counts = &mut found.counts;
         if counts.extra > 0
             && counts.extra == counts.objects()
