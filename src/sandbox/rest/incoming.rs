@@ -16,6 +16,7 @@ use crate::sandbox::store::indexes::Unindexed;
 use crate::sandbox::store::memory::{Data, capitalised};
 use crate::sandbox::store::object;
 use crate::sandbox::store::object::{Holes, NodeSet, Object};
+use crate::sandbox::value::beacon;
 use crate::sandbox::value::centroid;
 use crate::sandbox::value::json::Json;
 use crate::sandbox::value::values;
@@ -163,6 +164,12 @@ impl<'v, 'a> Incoming<'v, 'a> {
             .ok_or_else(|| missing(&self.class))?;
         let checked = values::check(class, data, &self.tenant, properties)?;
         let vectors = self.vectors.clone().placed(class)?;
+        if !self.tenant.is_empty() {
+            let references = class.properties.iter().filter(|it| !it.targets.is_empty());
+            let sent = references.filter_map(|it| properties?.get(&it.name)?.array());
+            let beacons = Vec::from_iter(sent.flatten().map(|it| it.text_of("beacon").to_owned()));
+            beacon::wake_targets(data, &beacons, &self.tenant);
+        }
         Ok(Prepared {
             echo: checked.echo,
             stored: checked.stored,

@@ -43,6 +43,9 @@ pub(in crate::sandbox) fn write_single(
     let mut data = call.store.write();
     check_source(&mut data, class, call.tenant(), id)?;
     let beacons = check_targets(call, &data, verb, class, name, sent)?;
+    if verb != Verb::Remove {
+        beacon::wake_targets(&mut data, &beacons, call.tenant());
+    }
     let time = data.now();
     let class = data.class_mut(class).ok_or_else(|| Reply::empty(404))?;
     let tenant = call.tenant();
@@ -376,6 +379,7 @@ fn check_batch_target(
     let Some(class) = target.class.as_ref().filter(|_| with_tenants) else {
         return Ok(());
     };
+    beacon::wake_targets(data, &[target.beacon()], tenant);
     beacon::check_tenant(data, target, tenant)
         .map_err(|text| format!("target: get object {class}/{}: {text}", target.id))?;
     let tenant = if data.class(class).is_some_and(Class::has_tenants) {

@@ -126,6 +126,17 @@ pub(in crate::sandbox) fn check_tenant(
         .map_err(|text| format!("determine shard: {text}"))
 }
 
+/// The server reads the target of a reference. That activates its tenant, if its class does so automatically (1.39).
+pub(in crate::sandbox) fn wake_targets(data: &mut Data, beacons: &[String], tenant: &str) {
+    let targets = beacons.iter().filter_map(|it| Target::parse(it).ok());
+    for class in targets.filter_map(|it| it.class) {
+        if let Some(class) = data.class_mut(&class).filter(|it| it.has_tenants()) {
+            // A tenant that cannot be read is reported by `check_tenant`.
+            let _ = class.awake(tenant);
+        }
+    }
+}
+
 /// True if the target is stored, in its tenant or in a class without tenants. A class in the beacon is used even if
 /// the property may not refer to it.
 pub(in crate::sandbox) fn exists(
