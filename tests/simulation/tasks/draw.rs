@@ -15,6 +15,8 @@ pub struct Draw {
     pub active_now: ActiveTenants,
     /// What an application has done to `Doc` since the backup, each in the tenant with this number.
     pub changes: Vec<(Change, usize)>,
+    /// The tenant in which an application has at last deleted a user that documents refer to.
+    pub deleted_user: Option<&'static str>,
     pub format: &'static str,
     pub flags: Flags,
     pub interruption: Option<Interruption>,
@@ -154,6 +156,8 @@ pub enum Recovery {
     Printed,
     /// The same command with `--resume`.
     Repeat,
+    /// The same command with `--restart`.
+    Restart,
     Cancel,
 }
 
@@ -219,6 +223,7 @@ impl Draw {
             format: one_of(random, &["json", "jsonl", "parquet"]),
             flags: Flags::random(random, verb, &schema),
             interruption: random.bool().then(|| Interruption::random(random)),
+            deleted_user: one_in(random, 6).then(|| one_of(random, &TENANTS)),
             schema,
         }
     }
@@ -312,6 +317,7 @@ impl Interruption {
             Recovery::Printed,
             Recovery::Printed,
             Recovery::Repeat,
+            Recovery::Restart,
             Recovery::Cancel,
         ];
         let changes = one_of(random, &[0, 1, 1, 1, 2, 2, 3, 4, 5, 7, 10]);

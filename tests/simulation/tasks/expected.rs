@@ -1,7 +1,7 @@
 //! What a task must leave on the server, by the manual. Everything that is not changed here must stay as it is.
 
 use super::draw::{Draw, Inactive, Policy, Verb};
-use super::model::{Collection, Model, Object, Tenant};
+use super::model::{Collection, Model, Object, Reference, Tenant};
 use super::scene;
 
 pub struct Expected {
@@ -79,13 +79,34 @@ pub fn after(draw: &Draw, before: &Model) -> Expected {
     }
     let restores_alias =
         matches!(draw.verb, Verb::Restore | Verb::RestoreAll) && draw.schema.has_alias;
-    let is_incomplete = drop_refused_references(&mut model, before);
+    let refused = drop_refused_references(&mut model, before);
+    // A copy that moves no applications is not blamed for the references that lead nowhere in its source, too.
+    let moves_applications =
+        draw.verb.switches_alias() || draw.flags.neutral.contains(&"--catch-up");
+    let is_excused = |(tenant, reference): &(String, Reference)| {
+        let in_source = Reference {
+            collection: reference.collection.replace("Next", ""),
+            ..reference.clone()
+        };
+        draw.verb.is_copy() && !moves_applications && !before.has_target(tenant, &in_source)
+    };
+    let is_incomplete = !refused.iter().all(is_excused);
     if restores_alias || draw.verb.switches_alias() && !is_incomplete {
         model.alias = Some(draw.target_of("Doc"));
     }
     Expected {
         model,
         exit_code: if is_incomplete { 3 } else { 0 },
+    }
+}
+
+/// The undo of a clear brings back everything that the server accepts.
+pub fn after_undo(before: &Model, cleared: &Model) -> Expected {
+    let mut model = before.clone();
+    let is_complete = drop_refused_references(&mut model, cleared).is_empty();
+    Expected {
+        model,
+        exit_code: if is_complete { 0 } else { 3 },
     }
 }
 
@@ -154,19 +175,20 @@ fn wins(policy: Policy, object: &Object, there: &Object) -> bool {
     }
 }
 
-/// In a tenant, the server refuses a new reference to an object that does not exist. True if there is one.
-fn drop_refused_references(model: &mut Model, before: &Model) -> bool {
-    let (whole, mut has_refused) = (model.clone(), false);
+/// In a tenant, the server refuses a new reference to an object that does not exist. Returns these with their tenants.
+fn drop_refused_references(model: &mut Model, before: &Model) -> Vec<(String, Reference)> {
+    let (whole, mut refused) = (model.clone(), Vec::new());
     for (name, collection) in model.collections.iter_mut().filter(|it| it.1.has_tenants) {
         for (tenant, Tenant { objects, .. }) in &mut collection.tenants {
             for (rank, object) in objects {
                 if before.object(name, tenant, *rank) != Some(object) {
-                    let count = object.references.len();
-                    object.references.retain(|it| whole.has_target(tenant, it));
-                    has_refused |= object.references.len() < count;
+                    let dangling = object
+                        .references
+                        .extract_if(.., |it| !whole.has_target(tenant, it));
+                    refused.extend(dangling.map(|it| (tenant.clone(), it)));
                 }
             }
         }
     }
-    has_refused
+    refused
 }

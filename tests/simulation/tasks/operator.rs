@@ -7,6 +7,7 @@ use elysiactl::weaviate::Connection;
 use support::program::{Ended, World, start};
 
 use super::draw::{Draw, Inactive, Recovery, Verb};
+use super::expected::Expected;
 use super::model::Model;
 use super::relay::{Relay, Trap};
 use super::server::Server;
@@ -116,10 +117,7 @@ impl Operator<'_> {
         )?;
         self.check("the job", &expected.model)?;
         if draw.verb == Verb::Clear {
-            for undo in printed(&self.transcript, "col restore ") {
-                exits("the undo", &self.run(&format!("{undo} --force")), &[0])?;
-            }
-            self.check("the undo", before)?;
+            self.undo(&expected::after_undo(before, &expected.model))?;
         }
         self.check_no_job_is_left()?;
         Ok(if recovery.is_some() {
@@ -141,16 +139,30 @@ impl Operator<'_> {
     }
 
     fn resume(&mut self, command: &str, recovery: Recovery, stopped: &Ended) -> Ended {
+        // A restart is for a command of which no job has finished.
+        let is_one_job = self.draw.sources().len() == 1;
+        if recovery == Recovery::Restart && is_one_job && !self.unfinished().is_empty() {
+            return self.run(&format!("{command} --restart"));
+        }
         // `jobs resume` with the id of one job does not start the other jobs of a command.
-        let job = self
-            .unfinished()
-            .pop()
-            .filter(|_| self.draw.sources().len() == 1);
+        let job = self.unfinished().pop().filter(|_| is_one_job);
         let by_id = printed(&stopped.stderr, "jobs resume ")
             .pop()
             .or(job.map(|it| format!("jobs resume {it}")));
         let by_id = by_id.filter(|_| recovery == Recovery::Printed);
         self.run(&by_id.unwrap_or_else(|| format!("{command} --resume")))
+    }
+
+    /// A clear that was started over has printed two commands, and the first one has all objects.
+    fn undo(&mut self, expected: &Expected) -> Judged {
+        if let Some(undo) = printed(&self.transcript, "col restore ").first() {
+            exits(
+                "the undo",
+                &self.run(&format!("{undo} --force")),
+                &[expected.exit_code],
+            )?;
+        }
+        self.check("the undo", &expected.model)
     }
 
     /// A cancelled job may have done any part of its work, but nothing else, and existing tenants have their states again.

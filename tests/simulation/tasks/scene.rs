@@ -67,7 +67,12 @@ pub fn history(draw: &Draw) -> Vec<Model> {
             .retain(|name, _| !draw.sources().contains(&name.as_str()));
         model.alias = None;
     }
-    history.push(model);
+    history.push(model.clone());
+    if let (Some(tenant), Some(users)) = (draw.deleted_user, model.collections.get_mut("User")) {
+        let tenant = if users.has_tenants { tenant } else { "" };
+        users.tenants.get_mut(tenant).unwrap().objects.remove(&1);
+        history.push(model);
+    }
     history
 }
 
