@@ -6,7 +6,7 @@ use std::sync::Arc;
 use elysiactl::weaviate::Connection;
 use support::program::{Ended, World, start};
 
-use super::draw::{Draw, Inactive, Recovery, Verb};
+use super::draw::{Draw, Inactive, Policy, Recovery, Verb};
 use super::expected::Expected;
 use super::model::Model;
 use super::relay::{Relay, Trap};
@@ -141,7 +141,10 @@ impl Operator<'_> {
     fn resume(&mut self, command: &str, recovery: Recovery, stopped: &Ended) -> Ended {
         // A restart is for a command of which no job has finished.
         let is_one_job = self.draw.sources().len() == 1;
-        if recovery == Recovery::Restart && is_one_job && !self.unfinished().is_empty() {
+        // The manual says to resume a merge that keeps existing objects, because a new one does not add their references.
+        let may_restart =
+            is_one_job && matches!(self.draw.verb.policy(), None | Some(Policy::Overwrite));
+        if recovery == Recovery::Restart && may_restart && !self.unfinished().is_empty() {
             return self.run(&format!("{command} --restart"));
         }
         // `jobs resume` with the id of one job does not start the other jobs of a command.
